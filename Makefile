@@ -77,6 +77,9 @@ bench-kubernetes: build ## the Kubernetes API: lists of 1,000 objects, 100 watch
 capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
 	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,capture$(if $(FULL),_full))
 
+compose: $(BUILT) ## a Compose project on Docker without and with the mesh: two hosts, updates, a reboot (root)
+	$(call rings,compose --whole)
+
 shop: $(BUILT) ## a shop of Debian's packages without and with the mesh: what differs, default deny, reboots (root)
 	$(call rings,shop --whole)
 

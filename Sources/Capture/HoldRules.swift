@@ -13,6 +13,8 @@ struct HoldRules: Sendable {
     let exclusions: Exclusions
     /// Further destinations that are not redirected.
     var listeners: [SocketAddress] = []
+    /// Rules that accept further calls which are not redirected.
+    var exemptions: [String] = []
 
     var chain: String { "hold_\(queue)" }
     var match: String { selector?.match ?? "meta mark != \(PrivateNetwork.mark)" }
@@ -22,6 +24,8 @@ struct HoldRules: Sendable {
   let groups: [Group]
   /// Whether the groups get `QueryZones`. Those share this hook: each hook costs every packet of the host.
   let separatesQueries: Bool
+  /// In containers, where scripts wait for a service by connecting to its name.
+  var holdsVirtualAddresses: Bool = false
 
   /// For the head of the NAT chain. Answers from there belong to the SYN's conntrack entry, so stateful firewalls let them in.
   static let refusals = [
@@ -32,7 +36,8 @@ struct HoldRules: Sendable {
   /// Without the rules that enqueue, which `Nftables` appends to each group's chain in the form that the kernel has.
   func chains(in family: PacketTable.Family) -> [Chain] {
     let direct =
-      [family == .ip6 ? "::1" : "127.0.0.0/8"] + AddressBlock.virtual.filter { $0.family == family.rawValue }.map { "\($0)" }
+      [family == .ip6 ? "::1" : "127.0.0.0/8"]
+      + AddressBlock.virtual.filter { $0.family == family.rawValue && !holdsVirtualAddresses }.map { "\($0)" }
     // While a node takes over, the SYN meets the tables of two processes.
     let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.unreachable.rawValue)"
     // An untracked SYN is an inbound one that is being reinjected.
@@ -44,7 +49,8 @@ struct HoldRules: Sendable {
       let listeners = group.listeners.filter { $0.ip?.isV6 == (family == .ip6) }.compactMap(Rule.match(listener:))
       return Chain(
         group.chain, nil,
-        (listeners + ["tcp dport 53"]).map { "\($0) accept" } + Rule.acceptOutbound(group.exclusions, in: family))
+        (listeners + ["tcp dport 53"]).map { "\($0) accept" } + group.exemptions
+          + Rule.acceptOutbound(group.exclusions, in: family))
     }
     let zones: QueryZones = QueryZones(groups: separatesQueries ? groups : [])
     let hooked = Chain("untranslated", .beforeConntrack, zones.entry + (groups.isEmpty ? [] : ["\(isHeld) goto hold"]))

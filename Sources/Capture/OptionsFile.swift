@@ -19,10 +19,34 @@ public struct OptionsFile: Sendable {
     return "\(variable)=\"\(escape(words.joined(separator: " "), "\\\"$`"))\""
   }
 
-  /// The values of an option whose values need no escapes, as names do.
+  /// Reads back what `line` has written.
+  static func arguments(ofLine line: some StringProtocol) -> [String] {
+    var (words, word, isEscaped): ([String], String?, Bool) = ([], nil, false)
+    var inner = String.UnicodeScalarView()
+    for scalar in line.drop(while: { $0 != "=" }).dropFirst().unicodeScalars {
+      if isEscaped || scalar != "\\" && scalar != "\"" { inner.append(scalar) }
+      isEscaped = !isEscaped && scalar == "\\"
+    }
+    for scalar in inner {
+      if !isEscaped, scalar == "'" {
+        if let done = word.take() { words.append(done) } else { word = "" }
+      } else if isEscaped || scalar != "\\" {
+        word?.unicodeScalars.append(scalar)
+      }
+      isEscaped = !isEscaped && scalar == "\\"
+    }
+    return words
+  }
+
+  /// - Parameter variable: nil for all of them.
+  func arguments(in variable: String? = nil) -> [String] {
+    let lines = (SystemFile.text(path)?.split(separator: "\n") ?? []).filter { !$0.hasPrefix("#") }
+    return lines.filter { line in variable.map { line.hasPrefix("\($0)=") } ?? true }.flatMap { Self.arguments(ofLine: $0) }
+  }
+
   private func values(of option: String) -> [Substring] {
     let start = "--\(option)="
-    return (SystemFile.text(path)?.split(separator: "'") ?? []).filter { $0.hasPrefix(start) }.map { $0.dropFirst(start.count) }
+    return arguments().filter { $0.hasPrefix(start) }.map { $0.dropFirst(start.count) }
   }
 
   public var service: (namespace: String, name: String)? {
@@ -33,14 +57,7 @@ public struct OptionsFile: Sendable {
   public var checkedServices: [String] { values(of: "service-check").map { String($0.prefix { $0 != "=" }) } }
 
   /// The name of a unit's workload, which is the last argument of its withdrawal.
-  public var workload: String? {
-    let line = SystemFile.text(path)?.split(separator: "\n").first { $0.hasPrefix("WITHDRAW_OPTIONS=") }
-    return line?.split(separator: "'").dropLast().last.map(String.init)
-  }
+  public var workload: String? { arguments(in: "WITHDRAW_OPTIONS").last }
 
-  /// The names of slices have backslashes, which the file has escaped twice.
-  func captures(_ group: String) -> Bool {
-    let wanted = "'--cgroup=\(group.drop { $0 == "/" })'".filter { $0 != "\\" }
-    return SystemFile.text(path)?.filter { $0 != "\\" }.contains(wanted) == true
-  }
+  func captures(_ group: String) -> Bool { values(of: "cgroup").contains(group.drop { $0 == "/" }) }
 }

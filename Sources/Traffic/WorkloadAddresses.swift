@@ -22,8 +22,21 @@ public final class WorkloadAddresses: Sendable {
   private let snapshot: MeshSnapshot
   private let workloads: [Place: [Target]]
 
-  public init(_ snapshot: MeshSnapshot) {
+  private let containers: [String: WorkloadIndex]
+
+  /// - Parameter addresses: those of a local workload that is a container. All hosts use the same, so only its own node knows them.
+  public init(_ snapshot: MeshSnapshot, ofContainer addresses: (LocalWorkload) -> [String] = { _ in [] }) {
     var workloads: [Place: [Target]] = [:]
+    var containers: [String: WorkloadIndex] = [:]
+    for local in snapshot.localWorkloads where snapshot.workloads.indices.contains(local.workload) {
+      for address in addresses(local) where !snapshot.workloads[local.workload].nodeAddresses.contains(address) {
+        containers[address] = local.workload
+        for port in local.ports.map(\.port) {
+          workloads[Place(address: address, port: port), default: []].append((local.workload, port))
+        }
+      }
+    }
+    self.containers = containers
     for (index, facts) in snapshot.workloads.enumerated() {
       let ports = facts.hostPorts.isEmpty ? PublishedPorts.all(in: facts.labels) : facts.hostPorts.map { ($0.port, $0.port) }
       for address in facts.nodeAddresses + facts.floatingAddresses {
@@ -46,6 +59,13 @@ public final class WorkloadAddresses: Sendable {
   /// The workload that listens there, whoever may call it.
   public func workload(at address: String, port: UInt16) -> WorkloadIndex? {
     workloads[Place(address: address, port: port)]?.first?.workload
+  }
+
+  /// Whether the container of this host that has the address is an endpoint of the service that a caller knows by this name.
+  public func isContainer(at address: String, endpointOf name: String, in table: TCPRouteTable) -> Bool {
+    guard let workload = containers[address] else { return false }
+    let clusters = table.ports.compactMap { $0.ownCluster(of: Array(name.utf8)) }
+    return clusters.contains { snapshot.clusters[$0].endpoints.contains { $0.workload == workload } }
   }
 
   private func match(workload: WorkloadIndex, port: UInt16, in table: TCPRouteTable) -> Match? {

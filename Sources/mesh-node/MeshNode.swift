@@ -11,7 +11,7 @@ struct MeshNode {
   /// In the order of the help.
   static let commands: [Command] = [
     .demo, .bootstrap, .join, .initialize, .start, .stop, .reload, .check,
-    .run, .exec, .adopt, .attach, .detach, .withdraw, .floatingAddress, .grantUser,
+    .run, .exec, .adopt, .attach, .detach, .containerRuntime, .withdraw, .floatingAddress, .grantUser,
     .dashboard, .members, .roles, .sites, .status, .services, .workloads, .top, .edges, .tap, .explain, .describe, .config,
     .apply, .get, .edit, .delete, .analyze, .export, .history, .rollback, .trial, .kubeconfig,
     .rollout, .gateway, .expose, .site,

@@ -35,6 +35,9 @@ final class RegistrationConnection {
     stream = try client.open(AdminAPI.register, request)
   }
 
+  /// Ends the registration. The next one is due at once.
+  func close() { (stream, nextAttempt) = (nil, .now) }
+
   /// The events that have arrived. Throws the node's refusal, unless the node is only starting or stopping.
   func events() throws -> [WorkloadEventLine] {
     guard let stream else { return [] }

@@ -28,13 +28,14 @@ final class WorkloadSupervisor {
 
   /// The registration ends with it.
   private let container: Container?
+  private let follower: FollowerLink?
 
   /// - Parameter network: the application's own.
   init(
     client: AdminClient, request: WorkloadRequest, command: [String], user: HostUser?, stopTimeout: Duration,
-    workloadSocket: String, network: ApplicationNetwork? = nil, container: Container? = nil
+    workloadSocket: String, network: ApplicationNetwork? = nil, container: Container? = nil, follower: FollowerLink? = nil
   ) {
-    self.container = container
+    (self.container, self.follower) = (container, follower)
     self.workloadSocket = workloadSocket
     connection = RegistrationConnection(client: client, request: request, network: network, user: user)
     self.command = command
@@ -64,12 +65,13 @@ final class WorkloadSupervisor {
         child?.signal(SIGKILL)
         stopDeadline = nil
       }
+      try follower?.update(connection)
       if connection.isDue && !stopping { try register() }
       for event in try connection.events() { try handle(event) }
       try maintainDataPlane()
       tellOfOtherPort()
       let pollsFast = connection.descriptor == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
-      let watched = [connection.descriptor, container?.exitDescriptor].compactMap { $0 }
+      let watched = [connection.descriptor, container?.exitDescriptor, follower?.descriptor].compactMap { $0 }
       Signals.wait(on: watched, timeout: .milliseconds(pollsFast ? 100 : 1000))
     }
   }
@@ -118,6 +120,7 @@ final class WorkloadSupervisor {
     if child == nil {
       if xds != nil { return }
       if !command.isEmpty { return try startCommand(event) }
+      follower?.registered()
       if event.isCaptured == true { ServiceManager.notify("READY=1") }
       if let told, told != outboundProxy { tellOfNewProxy(told, "set http_proxy anew where it runs") }
     } else if let told, told != outboundProxy, !isRestarting {

@@ -134,7 +134,22 @@ extension AdoptionPlan {
       unit("images", "[::]:80", "127.0.0.11:40001") { $0.publishedPorts = [80] })
     #expect(
       plan.commands == ["--container shop_db_1 as db --port 5432 --protocol tcp", "--container images as images --port 80"])
-    #expect(plan.warns("5432 is not published") && !plan.warns("80 is not published") && plan.warns("the engine's DNS"))
+    #expect(plan.warns("5432 is not published") && !plan.warns("80 is not published"))
+  }
+
+  @Test func `a Compose project is attached as a whole, and never joined with another host's unasked`() throws {
+    func member(_ project: String, _ service: String, _ number: Int = 1) throws -> Program {
+      try unit("\(project)-\(service)-\(number)", "0.0.0.0:8000") { ($0.project, $0.alias) = (project, service) }
+    }
+    let (first, second, db, other) = (
+      try member("shop", "api"), try member("shop", "api", 2), try member("shop", "db"), try member("blog", "db")
+    )
+    #expect(
+      try adopt(first, second, db, other).steps.map(\.arguments) == ["blog", "shop"].map { ["attach", "--compose", $0] })
+    let part = try adopt(first, db, other, wish: { $0.except = ["shop-db-1", "blog"] })
+    #expect(part.steps.map(\.arguments) == [["attach", "--compose", "shop", "--except", "db"]])
+    let twice = try adopt(first, db, change: { $0.otherNodes = ["shop": ["h1"]] })
+    #expect(twice.steps.isEmpty && twice.skipped.allSatisfy { $0.reason.contains("--join") })
   }
 
   @Test func `restarts and guards that break calls are named`() throws {

@@ -26,6 +26,58 @@ import Testing
     #expect(container.ports == [80, 443, 22] && container.published == [8088: 80, 32768: 443] && container.process == nil)
   }
 
+  private func container(_ fields: String, labels: [String: String] = [:]) throws -> EngineContainer {
+    let details = try JSONDecoder().decode(EngineContainer.Details.self, from: Data(#"{"State": {"Pid": 7}, \#(fields)}"#.utf8))
+    return EngineContainer(name: "a", labels: labels, details)
+  }
+
+  @Test func `a project and several labels are read back from the name of their unit`() throws {
+    for selector in [try ContainerSelector(project: "my_shop"), try ContainerSelector(labels: ["b=2c", "a/=compose", "c="])] {
+      #expect(try ContainerSelector(instance: selector.instance) == selector)
+    }
+  }
+
+  @Test func `the arguments of a unit are read back as they were written`() {
+    let words = ["--label=a=it's \"x\"", #"--cgroup=a\x2db.slice"#, "$HOME `id`", "", "\\"]
+    #expect(OptionsFile.arguments(ofLine: OptionsFile.line("OPTIONS", words)) == words)
+  }
+
+  @Test func `a service has the ports that Compose declares, and a one-off container has none`() throws {
+    let exposed = #""Config": {"ExposedPorts": {"6379": {}, "8000-8001/tcp": {}, "9/udp": {}, "5-1": {}}}"#
+    var (project, labels) = (ComposeProject(), [ComposeLabel.service: "My_API", "version": "9.3 beta"])
+    project.furtherPorts = ["My_API": [8000, 9000]]
+    #expect(
+      project.arguments(for: try container(exposed, labels: labels)) == [
+        "--service=my-api", "--service-account=my-api", "--version=v1", "--port=tcp-6379=6379", "--port=port-8000=8000",
+        "--port=port-8001=8001", "--port=port-9000=9000",
+      ])
+    labels[ComposeLabel.ports] = "grpc=9090, 80"
+    #expect(project.ports(of: try container(exposed, labels: labels)) == ["grpc=9090", "80"])
+    labels[ComposeLabel.oneOff] = "True"
+    #expect(project.ports(of: try container(exposed, labels: labels)).isEmpty)
+  }
+
+  @Test(arguments: [("1", false), ("3", true), ("9", true), ("15", true)])
+  func `only a signal that ends a container takes it out of service`(signal: String, stops: Bool) throws {
+    let line = #"{"Action": "kill", "timeNano": 5000000, "Actor": {"Attributes": {"name": "a", "signal": "\#(signal)"}}}"#
+    let event = try JSONDecoder().decode(EngineEvent.self, from: Data(line.utf8))
+    let nginx = try container(#""Config": {"StopSignal": "SIGQUIT"}"#)
+    #expect(event.stops(nginx, knownSince: 4) == stops && !event.stops(nginx, knownSince: 6))
+  }
+
+  @Test(arguments: ["", "\u{FEFF}"])
+  func `the runtime comes and goes without a change to Docker's other settings`(mark: String) throws {
+    let own = #"{"dns": ["a\"b"], "mtu": 1400, "runtimes": {"kata": {"path": "/k"}}, "x": {}}"#
+    var file = try DockerDaemonFile(Array("\(mark)\(own)\r\n".utf8))
+    try file.install("/run\"c")
+    file = try DockerDaemonFile(Array(file.text.utf8))
+    #expect(file.text.contains(#""default-runtime": "mesh""#))
+    file.remove(isInUse: false)
+    #expect(file.text == (try DockerDaemonFile(Array((#"{"default-runtime": "runc", "# + own.dropFirst()).utf8)).text))
+    var other = try DockerDaemonFile(Array(#"{"default-runtime": "nvidia"}"#.utf8))
+    #expect(throws: CaptureError.self) { try other.install("/a") }
+  }
+
   @Test func `the alias of a link is no name`() throws {
     let text = #"{"Id": "0a", "Names": ["/web/db", "/postgres"], "Labels": null}"#
     #expect(try JSONDecoder().decode(EngineContainer.Summary.self, from: Data(text.utf8)).name == "postgres")

@@ -39,6 +39,7 @@ extension ProcessTests {
     private static let notRun = [
       "demo", "bootstrap", "join", "init", "start", "check", "run", "exec", "adopt", "attach", "detach", "grant-user",
       "restore", "recover-quorum", "completion", "maintenance begin", "maintenance end", "clean-firewall",
+      "container-runtime install", "container-runtime remove", "container-runtime hold",
     ]
 
     private func run(_ line: String, _ cluster: TestCluster, node: String? = nil) throws -> TestCluster.CommandResult {

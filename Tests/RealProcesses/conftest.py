@@ -25,7 +25,8 @@ def pytest_addoption(parser):
     add("--beside", metavar="PROGRAM", type=os.path.abspath, help="dual_stack, releases_long, trials_long, udp: an earlier version, to run on one host")
     add("--envoy", action="store_true", help="gateway_api: the gateway and the sidecars are Envoys")
     add("--shots", metavar="FOLDER", help="dashboard: take pictures of every view, light and dark, wide and narrow")
-    add("--whole", action="store_true", help="shop: also PostgreSQL, PHP, mosquitto, cron, podman, and every order of a reboot; stateful: also RabbitMQ and HAProxy")
+    add("--whole", action="store_true", help="shop: also PostgreSQL, PHP, mosquitto, cron, podman, and every order of a reboot; stateful: also RabbitMQ and HAProxy; "
+        "compose: also a second host and a reboot")
     add("--large", type=int, default=10_000_000_000, metavar="BYTES", help="clients: the size of the large bodies")
     add("--calls", type=int, default=10_000, help="clients: the number of unary gRPC calls, a multiple of 20")
     add("--questions", type=int, default=2000, help="udp: the number of DNS questions")

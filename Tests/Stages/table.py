@@ -92,6 +92,7 @@ STAGES = [
     suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES])),
     in_turn(TURN),
     ring("stateful", lanes=2),
+    ring("compose", lanes=2),
     ring("capture"),
     ring("shop"),
     ring("xds"),

@@ -50,13 +50,18 @@ struct OutboundExplainer {
         explanation.end(as: .passthrough, "\(address) is a loopback address, and calls to those do not pass the mesh")
       } else if let missing = UnexportedService(called.host, port: called.port, snapshot) {
         explanation.end(as: .notFound, "the name does not resolve: \(missing.reply.body)")
+      } else if IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container != nil {
+        explanation.end(
+          as: .passthrough,
+          "\(host) is no name of the mesh or of this host's name servers; if the container's engine knows it, explain its address"
+        )
       } else {
         let problem = addresses == nil ? "no name server has answered for \(host) in time" : "\(host) does not resolve"
         explanation.end(as: .notFound, "\(problem), so the application makes no call")
       }
       return explanation
     }
-    let (names, workloads) = (NameTable(table, in: snapshot), WorkloadAddresses(snapshot))
+    let (names, workloads) = (NameTable(table, in: snapshot), WorkloadAddresses.onThisHost(snapshot))
     let all = (addresses ?? []).map {
       CapturedDestination($0.bytes, text: $0.description, port: called.port, in: names, workloads)
     }

@@ -68,6 +68,9 @@ extension AdminHandler {
       try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).register($0.request, $0.exchange)
     },
     AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).withdraw($1) },
+    AdminHandler(AdminAPI.updateWorkload) {
+      try await WorkloadRegistrar(node: $0.node, grantee: nil).update($1, from: $0.exchange.peer)
+    },
     AdminHandler(AdminAPI.detach) { try await WorkloadRegistrar(node: $0.node, grantee: nil).detach($1) },
     AdminHandler(AdminAPI.gateways) { GatewayDirectory(node: $0.node).list() },
     AdminHandler(AdminAPI.addGateway) { try await GatewayDirectory(node: $0.node).add($1) }.audited(as: "add-gateway"),

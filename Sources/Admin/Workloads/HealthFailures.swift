@@ -52,6 +52,10 @@ struct HealthFailures {
 extension FailedCheck {
   /// - Parameter listening: the addresses at which programs of this host listen.
   func words(listening: Set<SocketAddress>) -> String {
+    if isReported { return error }
+    let address = address.map { own in
+      own.ip.flatMap(PrivateNetworks.at).map { .ip($0.application, port: own.port ?? 0) } ?? own
+    }
     let asked: String
     let option: String
     switch (method, address) {

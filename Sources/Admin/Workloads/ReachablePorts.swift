@@ -33,6 +33,8 @@ extension SnapshotPublisher.Serving {
     let own = Set(listeners.compactMap(\.address))
     return strict.flatMap { local -> [ReachablePort] in
       guard let address = IPAddress(local.address), snapshot.workloads.indices.contains(local.workload) else { return [] }
+      // The host's sockets say nothing about another network.
+      if PrivateNetworks.at(address) != nil { return [] }
       let facts = snapshot.workloads[local.workload]
       return local.ports.filter { local.access.mutualTLS.holds(forPort: $0.port) && !capturedPorts.contains($0.port) }
         .compactMap { port in

@@ -43,7 +43,7 @@ struct WorkloadRegistrar {
     }
     asked.hostCapture = try body.hostCapture?.settings(for: asked, from: exchange.peer, nodePorts: node.settings.ports)
     let isCaptured = body.network != nil || body.hostCapture != nil
-    let network = try asked.join(body.network)
+    let network = try asked.join(body.network, container: body.container?.interfaces(toldBy: exchange.peer))
     let registration = asked
     let name = node.name.string
     let stream = RegistrationStream(exchange)
@@ -123,6 +123,14 @@ struct WorkloadRegistrar {
   func detach(_ body: [String: String]) async throws -> [String: String] {
     await node.snapshots.detach(try Self.key(in: body, to: "detach"))
     return ["message": "its open connections will run out"]
+  }
+
+  func update(_ request: WorkloadRequest, from peer: PeerCredentials?) async throws -> [String: String] {
+    guard request.container != nil else {
+      throw AdminFailure(code: .invalid, message: "only a container's registration can change")
+    }
+    try await node.workloads.update(WorkloadRegistration(request, nodeAddress: node.settings.address, from: peer))
+    return ["message": "updated"]
   }
 
   func withdraw(_ body: [String: String]) async throws -> [String: String] {

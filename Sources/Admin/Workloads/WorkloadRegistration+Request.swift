@@ -85,6 +85,8 @@ extension WorkloadRegistration {
     isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
     isWithdrawn = request.isWithdrawn == true
+    notReady = request.notReady.map { String($0.prefix(200).filter { !$0.isNewline }) }
+    healthCheck.triesAllPorts = request.container?.isOfProject == true
     if let text = request.metrics {
       guard let place = MetricsPath(text, port: request.port) else {
         throw AdminFailure(code: .invalid, message: "metrics are at PORT or PORT/PATH, like 9090/metrics, not at '\(text)'")
@@ -129,13 +131,13 @@ extension WorkloadRegistration {
   }
 
   /// Takes the application's own network over, where it has one; its address is what this node calls that.
-  mutating func join(_ name: String?) throws -> PrivateNetwork? {
+  mutating func join(_ name: String?, container: ContainerInterfaces?) throws -> PrivateNetwork? {
     guard let name else { return nil }
     guard let process, let application = IPAddress(address) else {
       throw AdminFailure(code: .invalid, message: "the network of an application is registered over the admin socket")
     }
     do throws(SystemError) {
-      let network = try PrivateNetworks.join(from: name, of: process, application: application)
+      let network = try PrivateNetworks.join(from: name, of: process, application: application, container: container)
       capture = Capture(network)
       address = "\(network.address)"
       return network

@@ -79,6 +79,10 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var isWithdrawn: Bool?
   /// The Unix socket of the process that has made a network for it, which hands out sockets inside; the application's calls are captured.
   public var network: String?
+  /// Where that network is a container's.
+  public var container: ContainerRequest?
+  /// Why it gets no traffic whatever its health check finds, as a container's engine says.
+  public var notReady: String?
   public var hostCapture: HostCaptureRequest?
   /// The user id of the application, where it is not that of the process that registers it.
   public var user: UInt32?

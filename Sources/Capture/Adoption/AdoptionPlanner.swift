@@ -28,6 +28,9 @@ public struct AdoptionPlanner {
         chosen.append(withItsService(program))
       }
     }
+    let projects = ProjectAdoption(survey: survey, wishes: wishes)
+    let ofProjects = chosen.filter(projects.isAttachedWithProject)
+    chosen.removeAll(where: projects.isAttachedWithProject)
     var taken = Set(survey.workloads.filter { $0.node == survey.node }.map(\.app)).union(wishes.names.values)
     let steps = chosen.map { program in
       let name = name(of: program, among: chosen, taken: taken)
@@ -35,12 +38,13 @@ public struct AdoptionPlanner {
       return step(for: program, as: name.text, warnings: name.warnings)
     }
     plan.steps = steps.sorted { (Self.rank($0), $0.program) < (Self.rank($1), $1.program) }
+    projects.add(ofProjects, to: &plan)
     plan.warnings = survey.gaps
     plan.floatingAddresses = survey.floatingAddresses.map { "\($0)" }.sorted()
     plan.warnings += plan.floatingAddresses.map {
       "calls to \($0) pass the mesh by, and STRICT will refuse them; to let them follow its holder: mesh-node floating-address add \($0)"
     }
-    if !survey.guards.isEmpty, !steps.isEmpty {
+    if !survey.guards.isEmpty, !plan.steps.isEmpty {
       plan.warnings.append(
         "\(Self.list(survey.guards)) may refuse calls of and to these programs at once; adopt all hosts before STRICT and policies"
       )
@@ -53,6 +57,11 @@ public struct AdoptionPlanner {
     where !survey.programs.contains(where: { $0.isCalled(word) }) {
       let near = Spelling.nearest(to: word, among: survey.programs.map(\.attachName)).map { "; did you mean '\($0)'?" }
       throw CaptureError("no unit or container '\(word.prefix(100))' is active on this host\(near ?? "")")
+    }
+    if let project = wishes.names.keys.sorted().first(where: { word in
+      survey.programs.contains { $0.project == word } && !survey.programs.contains { $0.id == word || $0.attachName == word }
+    }) {
+      throw CaptureError("'\(project)' is a Compose project, whose services keep their names; give it a --namespace instead")
     }
     for name in wishes.names.values.sorted() {
       guard !name.isEmpty, ServiceName.made(of: name) == name else {
@@ -269,9 +278,6 @@ public struct AdoptionPlanner {
     note(Set(ports.offered).subtracting(program.publishedPorts)) {
       "port \($0) is not published; all workloads of the mesh can call it, until a policy says otherwise"
     }
-    if survey.programs.contains(where: { $0.kind == .container && $0.id != program.id }) {
-      warnings.append("it finds other containers by name only as services of the mesh, since the engine's DNS is not asked")
-    }
     return warnings
   }
 
@@ -292,7 +298,7 @@ extension HostSurvey.Program {
   fileprivate var attachName: String { kind == .service ? String(id.dropLast(".service".count)) : id }
   fileprivate var defaultName: String { KnownSoftware(self).name(isPackaged: !isLocal && kind != .container) }
 
-  fileprivate func isCalled(_ word: String) -> Bool { word == id || word == attachName }
+  fileprivate func isCalled(_ word: String) -> Bool { word == id || word == attachName || word == project }
 
   /// Also the instances of a template.
   fileprivate func starts(_ other: HostSurvey.Program) -> Bool {

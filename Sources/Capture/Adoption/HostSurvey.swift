@@ -4,13 +4,15 @@ import Networking
 public struct HostSurvey: Sendable {
   /// A systemd unit, a container, or a process that is in neither.
   public struct Program: Sendable {
-    public enum Kind: String, Codable, Sendable { case service, socket, timer, container, process }
+    public enum Kind: String, Codable, Sendable { case service, socket, timer, container, process, project }
 
     public let kind: Kind
     /// A unit's name with its suffix, a container's name, or `COMMAND[PID]`.
     public let id: String
     /// The name under which others know a container, such as that of its Compose service.
     public var alias: String?
+    /// The Compose project of a container.
+    public var project: String?
     /// The service that a socket or timer starts.
     public var starts: String?
     /// Its unit file is the operator's, not a package's.
@@ -36,7 +38,8 @@ public struct HostSurvey: Sendable {
 
     /// Sorts its sockets into listeners, clients and servers.
     public mutating func add(tcp: [KernelSocket], udp: [KernelSocket]) {
-      listeners += tcp.filter { $0.state == .listening }.map(\.local)
+      // Docker's name server listens inside each container.
+      listeners += tcp.filter { $0.state == .listening && $0.local.ip != .v4(0x7F00_000B) }.map(\.local)
       let ports = Set(listeners.map(\.port))
       for socket in tcp where socket.state == .established {
         if !ports.contains(socket.local.port) {
@@ -73,6 +76,8 @@ public struct HostSurvey: Sendable {
   /// The ports that the kernel chooses from for a program that names none.
   public var ephemeralPorts: ClosedRange<UInt16> = 32_768...60_999
   public var workloads: [Workload] = []
+  /// By namespace, the other nodes that have workloads in it.
+  public var otherNodes: [String: Set<String>] = [:]
   /// STRICT PeerAuthentications and AuthorizationPolicies that are in force, as `kind/name`.
   public var guards: [String] = []
   /// What could not be looked at.

@@ -8,6 +8,8 @@ struct KnownSoftware {
     stem = String((program.alias ?? program.id).dropLast(suffix).prefix { $0 != "@" })
   }
 
+  init(containerNamed name: String) { stem = name }
+
   /// A word stands for itself, also with a version or with more words behind it: `tomcat10`, `redis-server`.
   private func isOne(of words: String) -> Bool {
     words.split(whereSeparator: \.isWhitespace).contains { word in
@@ -21,7 +23,7 @@ struct KnownSoftware {
       of: """
         systemd dbus user getty serial-getty console-getty container-getty ssh sshd dropbear polkit udisks auditd rsyslog syslog
         syslog-ng networking NetworkManager ModemManager ifup dhcpcd wpa_supplicant chrony chronyd ntp ntpd ntpsec firewalld ufw
-        fail2ban docker containerd podman libvirtd lxc lxd kubelet snapd cloud unattended-upgrades packagekit nscd sssd nslcd named
+        fail2ban docker containerd podman nomad consul libvirtd lxc lxd kubelet snapd cloud unattended-upgrades packagekit nscd sssd nslcd named
         bind dnsmasq unbound avahi openvpn wg-quick strongswan tailscaled keepalived rpcbind rpc nfs iscsid multipathd cups epmd
         """)
   }

@@ -13,6 +13,8 @@ public struct AttachedContainers: Hashable, Sendable {
 
   public var unit: String { "mesh-container@\(selector.instance).service" }
   public var optionsFile: OptionsFile { OptionsFile(named: selector.instance, in: Self.optionsDirectory) }
+  /// Of `mesh-node attach --foreground`.
+  public var arguments: [String] { optionsFile.arguments(in: "ATTACH_OPTIONS") }
   public var dropInPath: String { "\(AttachedUnit.unitsDirectory)/\(unit).d/mesh.conf" }
 
   /// Contents by path.
@@ -23,7 +25,7 @@ public struct AttachedContainers: Hashable, Sendable {
   public func files(arguments: [String], socketUnit: String?) -> [String: String] {
     let header = "# Written by `mesh-node attach`, removed by `mesh-node detach \(selector.option)`."
     return [
-      optionsFile.path: [OptionsFile.line("ATTACH_OPTIONS", [selector.option] + arguments)],
+      optionsFile.path: [OptionsFile.line("ATTACH_OPTIONS", selector.arguments + arguments)],
       dropInPath: ["[Unit]"] + (socketUnit.map { ["Wants=\($0)"] } ?? []),
     ].mapValues { ([header] + $0).joined(separator: "\n") + "\n" }
   }

@@ -3,7 +3,17 @@ import Primitives
 /// Names the containers of one attachment, also those that are yet to be made.
 public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
   case name(String)
-  case label(key: String, value: String)
+  /// All of them, sorted by key.
+  case labels([Label])
+  /// The containers of a Compose project.
+  case project(String)
+
+  public struct Label: Hashable, Sendable {
+    public let key: String
+    public let value: String
+  }
+
+  private static let projectSuffix: String = ":compose"
 
   private static func isPlain(_ byte: UInt8) -> Bool {
     ASCII.isLowerAlphanumeric(ASCII.lowercased(byte)) || "_.-".utf8.contains(byte)
@@ -20,7 +30,27 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
     self = .name(name)
   }
 
-  public init(label: String) throws(CaptureError) {
+  public init(project: String) throws(CaptureError) {
+    guard (try? ContainerSelector(name: project)) != nil else {
+      throw CaptureError("\(project.prefix(100).debugDescription) is no name of a Compose project; see: docker compose ls")
+    }
+    self = .project(project)
+  }
+
+  public init(label: String) throws(CaptureError) { try self.init(labels: [label]) }
+
+  public init(labels texts: [String]) throws(CaptureError) {
+    let labels = try texts.map(Self.label).sorted { $0.key < $1.key }
+    guard !labels.isEmpty, Set(labels.map(\.key)).count == labels.count,
+      texts.joined().utf8.count <= CaptureLimits.unitNameBytesMax
+    else {
+      throw CaptureError(
+        "the labels of a selector have different keys, and \(CaptureLimits.unitNameBytesMax) characters in all")
+    }
+    self = .labels(labels)
+  }
+
+  private static func label(_ label: String) throws(CaptureError) -> Label {
     let parts = label.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
     guard parts.count == 2, parts[0].first.map({ $0.isLetter || $0.isNumber }) == true,
       parts.allSatisfy({ $0.utf8.allSatisfy { Self.isPlain($0) || $0 == UInt8(ascii: "/") } }),
@@ -30,12 +60,15 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
         "a container's label is KEY=VALUE, in at most \(CaptureLimits.unitNameBytesMax) letters, digits and _.-/, "
           + "not \(label.debugDescription)")
     }
-    self = .label(key: String(parts[0]), value: String(parts[1]))
+    return Label(key: String(parts[0]), value: String(parts[1]))
   }
 
   init(instance: String) throws(CaptureError) {
-    if instance.contains(":") {
-      try self.init(label: instance.replacing("::", with: "=").replacing(":2f", with: "/"))
+    if instance.contains("::") {
+      let texts = instance.replacing("::", with: "=").split(separator: ":2c")
+      try self.init(labels: texts.map { String($0.replacing(":2f", with: "/")) })
+    } else if instance.hasSuffix(Self.projectSuffix) {
+      try self.init(project: String(instance.dropLast(Self.projectSuffix.count)))
     } else {
       try self.init(name: instance)
     }
@@ -45,37 +78,52 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
   var instance: String {
     switch self {
     case .name(let name): name
-    case .label(let key, let value): [key, value].map { $0.replacing("/", with: ":2f") }.joined(separator: "::")
+    case .labels(let labels): labels.map { "\($0.key)::\($0.value)".replacing("/", with: ":2f") }.joined(separator: ":2c")
+    case .project(let name): name + Self.projectSuffix
     }
   }
 
   public var description: String {
     switch self {
     case .name(let name): "container \(name)"
-    case .label(let key, let value): "each container with the label \(key)=\(value)"
+    case .labels(let labels):
+      "each container with the label \(labels.map { "\($0.key)=\($0.value)" }.joined(separator: " and "))"
+    case .project(let name): "the Compose project \(name)"
     }
   }
 
   /// As `attach` and `detach` take it.
-  public var option: String {
+  public var arguments: [String] {
     switch self {
-    case .name(let name): "--container=\(name)"
-    case .label(let key, let value): "--container-label=\(key)=\(value)"
+    case .name(let name): ["--container=\(name)"]
+    case .labels(let labels): labels.map { "--container-label=\($0.key)=\($0.value)" }
+    case .project(let name): ["--compose=\(name)"]
     }
   }
 
-  /// The default of `--service`.
+  public var option: String { arguments.joined(separator: " ") }
+
+  /// The default of `--service`, or of a project's namespace.
   public var serviceName: String {
     switch self {
-    case .name(let name): ServiceName.made(of: name)
-    case .label(let key, let value): ServiceName.made(of: value.isEmpty ? key : value)
+    case .name(let name), .project(let name): return ServiceName.made(of: name)
+    case .labels(let labels):
+      let label = labels.first { $0.key == ComposeLabel.service } ?? labels[0]
+      return ServiceName.made(of: label.value.isEmpty ? label.key : label.value)
     }
+  }
+
+  /// It names a Compose service, which any project may have.
+  public var spansProjects: Bool {
+    guard case .labels(let labels) = self else { return false }
+    return labels.contains { $0.key == ComposeLabel.service } && !labels.contains { $0.key == ComposeLabel.project }
   }
 
   public func matches(name: String, labels: [String: String]) -> Bool {
     switch self {
     case .name(let wanted): name == wanted
-    case .label(let key, let value): labels[key] == value
+    case .labels(let wanted): wanted.allSatisfy { labels[$0.key] == $0.value }
+    case .project(let wanted): labels[ComposeLabel.project] == wanted && labels[ComposeLabel.service] != nil
     }
   }
 }

@@ -14,28 +14,54 @@ public struct EngineContainer: Sendable {
     public var name: String? { names?.map { String($0.drop { $0 == "/" }) }.first { !$0.contains("/") } }
   }
 
-  /// `GET /containers/ID/json`
+  /// `GET /containers/ID/json`, which Docker's own file `config.v2.json` resembles.
   public struct Details: Decodable {
     private enum CodingKeys: String, CodingKey {
-      case state = "State", config = "Config", hostConfig = "HostConfig", network = "NetworkSettings"
+      case name = "Name", state = "State", config = "Config", hostConfig = "HostConfig", network = "NetworkSettings"
     }
 
+    fileprivate let name: String?
     fileprivate let state: State
-    fileprivate let config: Ports?
-    fileprivate let hostConfig: Ports?
-    fileprivate let network: Ports?
+    fileprivate let config: Settings?
+    fileprivate var hostConfig: Settings?
+    fileprivate let network: Settings?
   }
 
   fileprivate struct State: Decodable {
-    private enum CodingKeys: String, CodingKey { case process = "Pid" }
+    private enum CodingKeys: String, CodingKey { case process = "Pid", health = "Health", isPaused = "Paused" }
+
+    struct Health: Decodable {
+      private enum CodingKeys: String, CodingKey { case status = "Status" }
+
+      let status: String?
+    }
 
     let process: pid_t
+    let health: Health?
+    let isPaused: Bool?
   }
 
-  /// By keys like `80/tcp`.
-  fileprivate struct Ports: Decodable {
-    private enum CodingKeys: String, CodingKey { case exposed = "ExposedPorts", bindings = "PortBindings", actual = "Ports" }
+  fileprivate struct HealthCheck: Decodable {
+    private enum CodingKeys: String, CodingKey { case test = "Test" }
 
+    let test: [String]?
+  }
+
+  /// What the engine knows that keeps requests from a running container.
+  public enum Condition: String, Sendable { case starting, unhealthy, paused }
+
+  /// The fields of `Config`, `HostConfig` and `NetworkSettings`. Ports have keys like `80/tcp`.
+  public struct Settings: Decodable {
+    private enum CodingKeys: String, CodingKey {
+      case exposed = "ExposedPorts", bindings = "PortBindings", actual = "Ports", labels = "Labels", healthCheck = "Healthcheck"
+      case networkMode = "NetworkMode", runtime = "Runtime", stopSignal = "StopSignal"
+    }
+
+    fileprivate let healthCheck: HealthCheck?
+    let labels: [String: String]?
+    let networkMode: String?
+    let runtime: String?
+    let stopSignal: String?
     let exposed: [String: [String: String]?]?
     let bindings: [String: [[String: String]]?]?
     /// While it runs, with the host ports that the engine has chosen.
@@ -45,18 +71,24 @@ public struct EngineContainer: Sendable {
   public let name: String
   public let labels: [String: String]
   /// nil while it is stopped.
-  public let process: pid_t?
+  public private(set) var process: pid_t?
+  /// Nil: it is ready.
+  public private(set) var condition: Condition?
+  /// Such as `host` or `container:ID`.
+  public let networkMode: String
+  public let runtime: String?
+  /// By name or number; nil for SIGTERM.
+  private let stopSignal: String?
   /// Its published TCP ports, then those that it only exposes.
   public let ports: [UInt16]
   /// The container's port, by the host's. Ports that only one address of the host has are left out.
   public let published: [UInt16: UInt16]
 
   public init(name: String, labels: [String: String] = [:], _ details: Details) {
-    func tcpPort(_ key: String) -> UInt16? { key.hasSuffix("/tcp") ? UInt16(key.dropLast("/tcp".count)) : nil }
     var published: [UInt16: UInt16] = [:]
     var bound: Set<UInt16> = []
     for (key, bindings) in [details.hostConfig?.bindings, details.network?.actual].compactMap(\.self).joined() {
-      guard let port = tcpPort(key), let bindings, !bindings.isEmpty else { continue }
+      guard let port = Self.tcpPorts(key).first, let bindings, !bindings.isEmpty else { continue }
       bound.insert(port)
       for binding in bindings where ["", "0.0.0.0", "::"].contains(binding["HostIp"] ?? "") {
         if let outer = binding["HostPort"].flatMap({ UInt16($0) }), outer != 0 { published[outer] = port }
@@ -66,8 +98,39 @@ public struct EngineContainer: Sendable {
     self.labels = labels
     self.published = published
     process = details.state.process > 0 ? details.state.process : nil
-    ports = bound.sorted() + Set((details.config?.exposed ?? [:]).keys.compactMap(tcpPort)).subtracting(bound).sorted()
+    ports = bound.sorted() + Set((details.config?.exposed ?? [:]).keys.flatMap(Self.tcpPorts)).subtracting(bound).sorted()
+    condition = details.state.isPaused == true ? .paused : details.state.health?.status.flatMap(Condition.init)
+    (networkMode, runtime) = (details.hostConfig?.networkMode ?? "", details.hostConfig?.runtime)
+    stopSignal = details.config?.stopSignal
   }
+
+  /// From Docker's files, for a container whose process waits to be started. Meanwhile the engine answers no question about it.
+  public init(starting process: pid_t, _ stored: Details, hostConfig: Settings) {
+    var details = stored
+    details.hostConfig = hostConfig
+    self.init(name: String((stored.name ?? "").drop { $0 == "/" }), labels: stored.config?.labels ?? [:], details)
+    self.process = process
+    condition = (stored.config?.healthCheck?.test?.first ?? "NONE") == "NONE" ? nil : .starting
+  }
+
+  /// Compose leaves out `/tcp`, and writes a range as `8000-8010`.
+  private static func tcpPorts(_ key: String) -> [UInt16] {
+    let parts = key.split(separator: "/")
+    let bounds = (parts.first ?? "").split(separator: "-").map { UInt16($0) }
+    guard parts.count == 1 || parts.last == "tcp", let first = bounds.first ?? nil, let last = bounds.last ?? nil, 0 < first,
+      first <= last
+    else { return [] }
+    return Array(first...last)
+  }
+
+  /// Other signals, such as nginx's SIGHUP, are no reason to take it out of service.
+  public func isStopped(by signal: Int32) -> Bool {
+    let named = ["HUP": SIGHUP, "INT": SIGINT, "QUIT": SIGQUIT, "USR1": SIGUSR1, "USR2": SIGUSR2, "WINCH": SIGWINCH]
+    let own = stopSignal.flatMap { Int32($0) ?? named[String($0.uppercased().trimmingPrefix("SIG"))] }
+    return [own, SIGTERM, SIGKILL].contains(signal)
+  }
+
+  public var project: String? { labels[ComposeLabel.project] }
 
   public var network: NetworkNamespace? { process.flatMap(NetworkNamespace.init) }
 }

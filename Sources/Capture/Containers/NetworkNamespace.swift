@@ -17,6 +17,16 @@ public struct NetworkNamespace: Sendable {
 
   public var isOwn: Bool { SystemFile.status(Self.ownPath)?.st_ino == inode }
 
+  /// It belongs to a user namespace that a user other than root has made (ioctl_ns(2)).
+  public var isRootless: Bool {
+    let (getUserNamespace, getOwner): (UInt, UInt) = (0xB701, 0xB704)
+    let network = open(path, O_RDONLY | O_CLOEXEC)
+    let users = network < 0 ? -1 : ioctl(network, getUserNamespace)
+    defer { for descriptor in [network, users] where descriptor >= 0 { close(descriptor) } }
+    var owner: uid_t = 0
+    return users >= 0 && ioctl(users, getOwner, &owner) == 0 && owner != 0
+  }
+
   /// Each one that has a process, except that of the calling thread.
   static var others: [NetworkNamespace] {
     var seen: Set<ino_t> = []

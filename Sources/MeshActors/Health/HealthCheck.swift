@@ -27,6 +27,8 @@ public struct HealthCheck: Sendable, Hashable {
   public var method: Method
   /// Where to ask; nil: at the workload's first port.
   public var port: UInt16?
+  /// Any port may answer: an image can declare ports at which nothing listens.
+  public var triesAllPorts: Bool = false
   /// Whose rights a command has; nil: the node's.
   public var rights: Rights?
   /// Before the first question.

@@ -1,11 +1,24 @@
 import Glibc
 import HTTPClient
 import HTTPCodec
+import Membership
 import Networking
 import Primitives
 
 /// Asks one application whether it is healthy.
 enum HealthProbe {
+  /// - Parameter address: of the port that the workload's check names, or else of its first.
+  static func probe(_ workload: WorkloadRegistration, at address: SocketAddress?, on loop: EventLoop) async -> HealthVerdict {
+    let check = workload.healthCheck
+    let verdict = await probe(address, check, on: loop)
+    guard verdict != .healthy, check.triesAllPorts else { return verdict }
+    for other in workload.otherPorts.compactMap({ SocketAddress(endpoint: workload.address, port: $0.port) })
+    where await probe(other, check, on: loop) == .healthy {
+      return .healthy
+    }
+    return verdict
+  }
+
   /// - Parameter address: nil for a workload without a port, which only a command can find unhealthy.
   static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
     switch (check.method, address) {

@@ -26,28 +26,6 @@ public actor LocalWorkloads {
     var serviceErrors: [ServiceCheck: String] = [:]
   }
 
-  /// Times of the health check; a healthy workload is published at once, an unhealthy one taken out soon.
-  public struct Timing: Sendable {
-    /// Between two questions while the application is starting, or its answers have changed; never longer than its period.
-    public var startingInterval: Duration = .milliseconds(100)
-    /// How long the first checks fail before that is reported, and the least time between two such reports.
-    public var startingGracePeriod: Duration = .seconds(3)
-    /// How long a leaving workload waits for all nodes to say that they no longer choose it.
-    public var propagation: Duration = .seconds(2)
-    /// How much longer it serves when some node has not said so.
-    public var leaveGrace: Duration = .milliseconds(400)
-    /// How long requests under way may take once nobody chooses it.
-    public var finishing: Duration = .seconds(5)
-    /// Without a request for so long it has finished: one that was chosen before the others agreed has come by then.
-    public var quiet: Duration = .milliseconds(50)
-    /// How long a new registration waits for one of the same name to end.
-    public var replacementTimeout: Duration = .milliseconds(600)
-    /// How long newcomers wait on a node that does not know who had which outbound port: by then every running application has
-    /// registered again with its own (`mesh-node run` tries four times a second).
-    public var homecoming: Duration = .seconds(1)
-    public init() {}
-  }
-
   private let cluster: ClusterRuntime
   private let loop: EventLoop
   private var ports: OutboundPorts
@@ -181,7 +159,8 @@ public actor LocalWorkloads {
     let token = nextToken
     let port = try choosePort(for: registration)
     // An application that has run all along keeps its traffic until a health check says otherwise.
-    let isStillHealthy = registration.outboundPort != nil && previous.health[registration.key] == .healthy
+    let isStillHealthy =
+      registration.outboundPort != nil && previous.health[registration.key] == .healthy && registration.notReady == nil
     let health: WorkloadHealth = registration.isWithdrawn ? .leaving : isStillHealthy ? .healthy : .starting
     entries[registration.key] = Entry(
       registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink,
@@ -305,6 +284,28 @@ public actor LocalWorkloads {
   /// From now on a workload is healthy only while its account has a valid certificate there.
   public func require(certificatesOf manager: CertificateManager) { certificates = manager }
 
+  /// Takes the ports and `notReady` of a registration, without ending a connection. A reason takes it out of service at once.
+  public func update(_ new: WorkloadRegistration) async throws {
+    let key = new.key
+    guard var entry = entries[key], entry.registration.process == new.process else {
+      throw MeshError(.notFound, "this process has registered no workload \(key)")
+    }
+    let hasOtherPorts = entry.registration.ports != new.ports
+    (entry.registration.port, entry.registration.otherPorts, entry.registration.notReady) = (
+      new.port, new.otherPorts, new.notReady
+    )
+    entries[key] = entry
+    if hasOtherPorts {
+      version &+= 1
+      try await publish(key)
+      try await prepare()
+    }
+    guard let reason = new.notReady, entries[key]?.health == .healthy else { return }
+    entries[key]?.failedCheck = FailedCheck(
+      method: .tcp, address: nil, isInOwnNetwork: true, error: reason, isFirst: false, isReported: true)
+    await became(.unhealthy, key, entry.token, .unhealthy(reason: reason))
+  }
+
   /// Returns at once while the workload has a valid certificate. Otherwise it is not healthy, and is told why, until it has one.
   private func awaitCertificate(_ key: WorkloadKey, token: UInt64) async {
     guard let registration = entries[key]?.registration else { return }
@@ -365,18 +366,19 @@ public actor LocalWorkloads {
       let check = registration.healthCheck
       let address = (check.port ?? registration.port?.port).flatMap { SocketAddress(endpoint: registration.address, port: $0) }
       let asked = ContinuousClock.now
-      var verdict = await HealthProbe.probe(address, check, on: loop)
+      var verdict = await HealthProbe.probe(registration, at: address, on: loop)
       if await grace.excuses(
         verdict, askedAt: asked, port: check.port, of: registration, isHealthy: entry.health == .healthy, on: loop)
       {
         verdict = .healthy
       }
       guard !Task.isCancelled, entries[key]?.token == token else { return }
+      if let reason = entries[key]?.registration.notReady { verdict = .unhealthy(reason) }
       var failed: FailedCheck?
       if case .unhealthy(let error) = verdict {
         failed = FailedCheck(
           method: check.method, address: address, isInOwnNetwork: registration.capture != nil, error: error,
-          isFirst: entry.health == .starting)
+          isFirst: entry.health == .starting, isReported: entries[key]?.registration.notReady != nil)
       }
       if let failed, failed.isFirst, report.isDue(failed.error, at: .now) { entry.sink(.failing(failed)) }
       entries[key]?.failedCheck = failed?.isFirst == true && !report.hasBegun ? nil : failed

@@ -23,6 +23,8 @@ public struct WorkloadRegistration: Sendable, Hashable {
   /// The address that it was told with the port.
   public var outboundAddress: String?
   public var isWithdrawn: Bool = false
+  /// Why it is unhealthy whatever its health check finds.
+  public var notReady: String?
   /// Ports of this node that lead to hosts of the mesh, whatever is spoken on them.
   public var forwards: [PortForward]
   /// `region/zone/subzone`; nil: the node's.
@@ -145,6 +147,8 @@ public struct FailedCheck: Sendable, Hashable {
   public let error: String
   /// The workload has not been healthy yet.
   public let isFirst: Bool
+  /// The error is the registration's `notReady`, not the result of the check.
+  public var isReported: Bool = false
 }
 
 /// A step in the life of a registered workload, for whoever runs it.

@@ -17,6 +17,9 @@ public final class ConntrackTable {
 
   public init() {}
 
+  /// - Parameter descriptor: a netlink socket of another network namespace.
+  init(adopting descriptor: Int32) { self.descriptor = descriptor }
+
   deinit { if descriptor >= 0 { close(descriptor) } }
 
   /// - Parameter receiver: the socket at which the datagram has arrived.

@@ -15,24 +15,22 @@ public final class PrivateNetwork: Sendable {
     public static let longNames: [UInt16] = [15_055, 15_056]
     /// The ports of connections from outside, where the network is a container's.
     public static let inbound: [UInt16] = [15_006, 15_007]
+    public static let all: [UInt16] = calls + names + longNames + inbound
   }
 
   /// Packets of sockets with this mark are not redirected.
   public static let mark: UInt32 = 1
 
-  private struct Stock {
-    /// Unconnected sockets.
-    var ready: [Int32] = []
-    /// Sockets that were asked for and have not come.
-    var awaited = 0
-  }
-
   /// The address by which this process names the network.
   public let address: IPAddress
   /// Where the application listens, as it is called inside.
   public let application: IPAddress
-  private let maker: Int32
-  private let stock = Mutex(Stock())
+  /// Nil where the network has nothing but loopback, and from a process of an earlier version.
+  public let container: ContainerInterfaces?
+  private let maker: (name: String, process: Int32)
+  /// Stream sockets of the application's address family.
+  private let stock: SocketStock
+  private let otherStocks: Mutex<[InsideSocketKind: SocketStock]> = Mutex([:])
   /// By port inside.
   private let listening: [UInt16: Int32]
   /// For its `SYNQueue`; nil from a process of an earlier version.
@@ -44,14 +42,15 @@ public final class PrivateNetwork: Sendable {
   ///   - name: the name of that process's Unix socket.
   ///   - process: the process that must be behind that socket.
   ///   - application: where the application listens.
-  public init(from name: String, of process: Int32, application: IPAddress, at address: IPAddress) throws(SystemError) {
+  public init(
+    from name: String, of process: Int32, application: IPAddress, at address: IPAddress, container: ContainerInterfaces? = nil
+  ) throws(SystemError) {
     let operation = "take over the network of process \(process)"
-    let connection = try Socket.connect(to: .unix(path: name))
-    guard try connection.peerCredentials().process == process else { throw SystemError(operation, code: EPERM) }
+    let connection = try Self.connect(toMaker: name, process)
     var listening: [UInt16: Int32] = [:]
     var others: [Int32] = []
-    _ = Self.ask(connection.descriptor, for: 0)
-    for descriptor in Self.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) {
+    _ = SocketStock.send(0, to: connection.descriptor)
+    for descriptor in SocketStock.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) ?? [] {
       if let port = Socket.address(descriptor, getsockname)?.port {
         if let former = listening.updateValue(descriptor, forKey: port) { close(former) }
       } else {
@@ -67,15 +66,24 @@ public final class PrivateNetwork: Sendable {
     self.listening = listening
     self.application = application
     self.address = address
-    maker = connection.release()
-    stock.withLock { refill(&$0) }
+    self.container = container
+    maker = (name, process)
+    stock = SocketStock(from: connection, size: SocketLimits.privateSocketsKept)
+    // Its first query should not have to wait for these.
+    for kind in [InsideSocketKind.datagramV4, .netfilter] { _ = stock(of: kind) }
+  }
+
+  private static func connect(toMaker name: String, _ process: Int32) throws(SystemError) -> Socket {
+    let connection = try Socket.connect(to: .unix(path: name))
+    guard try connection.peerCredentials().process == process else {
+      throw SystemError("take over the network of process \(process)", code: EPERM)
+    }
+    return connection
   }
 
   deinit {
     for descriptor in listening.values { close(descriptor) }
-    for descriptor in stock.withLock({ $0.ready }) { close(descriptor) }
     if let netlink { close(netlink) }
-    close(maker)
   }
 
   /// The ports that it can be listened at.
@@ -88,11 +96,12 @@ public final class PrivateNetwork: Sendable {
   /// - Parameter source: the address that it sees, where the network allows that one.
   func connect(port: UInt16, from source: SocketAddress?) throws(SystemError) -> Socket {
     let operation = "connect to \(SocketAddress.ip(application, port: port)) in the network of \(address)"
-    guard let descriptor = take() else { throw SystemError(operation, code: EHOSTUNREACH) }
+    guard let descriptor = stock.take() else { throw SystemError(operation, code: EHOSTUNREACH) }
     let socket = Socket(adopting: descriptor)
     _ = cl_set_no_delay(descriptor)
     do throws(SystemError) {
-      if let source {
+      // The application could not answer an address to which it has no route.
+      if let source, source.ip.map({ container?.hasRoute(to: $0) ?? true }) ?? true {
         _ = cl_set_reuse_address(descriptor)
         try Socket.bind(descriptor, to: source)
       }
@@ -104,6 +113,25 @@ public final class PrivateNetwork: Sendable {
     if let result, result < 0, errno != EINPROGRESS, errno != EINTR { throw .last(operation) }
     return socket
   }
+
+  /// Begins to connect as the container itself would: from its address, by its routes, and through the engine's packet rules.
+  public func connect(outTo server: SocketAddress, isDatagram: Bool = false) throws(SystemError) -> Socket {
+    let operation = "connect to \(server) from the network of \(address)"
+    let isV6 = server.family == AF_INET6
+    let kind: InsideSocketKind = isDatagram ? isV6 ? .datagramV6 : .datagramV4 : isV6 ? .streamV6 : .streamV4
+    guard server.ip != nil, let descriptor = !isDatagram && isV6 == application.isV6 ? stock.take() : stock(of: kind)?.take()
+    else {
+      throw SystemError(operation, code: EHOSTUNREACH)
+    }
+    let socket = Socket(adopting: descriptor)
+    if !isDatagram { _ = cl_set_no_delay(descriptor) }
+    let result = server.withSockaddr { Glibc.connect(descriptor, $0, $1) }
+    if result != 0, errno != EINPROGRESS, errno != EINTR { throw .last(operation) }
+    return socket
+  }
+
+  /// Nil unless the network is a container's.
+  public func makeConntrackTable() -> ConntrackTable? { stock(of: .netfilter)?.take().map(ConntrackTable.init(adopting:)) }
 
   /// Another descriptor of a socket that is bound inside.
   func bound(to port: UInt16) throws(SystemError) -> Int32 {
@@ -121,45 +149,16 @@ public final class PrivateNetwork: Sendable {
     return copy < 0 ? -errno : copy
   }
 
-  private func take() -> Int32? {
-    stock.withLock { stock in
-      if stock.ready.count < SocketLimits.privateSocketsKept / 2 { collect(&stock, within: .zero) }
-      // More connections at once than there were sockets: they are made in some microseconds.
-      if stock.ready.isEmpty { collect(&stock, within: SocketLimits.privateNetworkTimeout) }
-      let taken = stock.ready.popLast()
-      refill(&stock)
-      return taken
+  private func stock(of kind: InsideSocketKind) -> SocketStock? {
+    guard container != nil else { return nil }
+    return otherStocks.withLock { stocks in
+      if stocks[kind] == nil, let connection = try? Self.connect(toMaker: maker.name, maker.process),
+        SocketStock.send(kind.rawValue, to: connection.descriptor)
+      {
+        stocks[kind] = SocketStock(from: connection, size: kind == .netfilter ? 2 : SocketLimits.otherPrivateSocketsKept)
+      }
+      return stocks[kind]
     }
-  }
-
-  private func collect(_ stock: inout Stock, within timeout: Duration) {
-    guard stock.awaited > 0 else { return }
-    let came = Self.receive(maker, within: timeout)
-    stock.ready += came
-    stock.awaited -= min(stock.awaited, came.count)
-  }
-
-  private func refill(_ stock: inout Stock) {
-    let missing = SocketLimits.privateSocketsKept - stock.ready.count - stock.awaited
-    guard missing >= SocketLimits.privateSocketsKept / 2, Self.ask(maker, for: UInt8(clamping: missing)) else { return }
-    stock.awaited += missing
-  }
-
-  /// Asks for so many sockets; for 0: for those that are bound.
-  private static func ask(_ maker: Int32, for count: UInt8) -> Bool {
-    withUnsafeBytes(of: count) { cl_send(maker, $0.baseAddress, 1) } == 1
-  }
-
-  private static func receive(_ maker: Int32, within timeout: Duration) -> [Int32] {
-    var wait = pollfd(fd: maker, events: Int16(POLLIN), revents: 0)
-    guard
-      poll(&wait, 1, Int32(timeout.components.seconds * 1000 + timeout.components.attoseconds / 1_000_000_000_000_000)) > 0
-    else { return [] }
-    var descriptors = [Int32](repeating: -1, count: Int(CL_DESCRIPTORS_MAX))
-    var count: Int32 = 0
-    var byte: UInt8 = 0
-    guard cl_receive_descriptors(maker, &byte, 1, &descriptors, &count) > 0 else { return [] }
-    return Array(descriptors.prefix(Int(count)))
   }
 }
 
@@ -174,15 +173,21 @@ public enum PrivateNetworks {
     count.load(ordering: .relaxed) == 0 ? nil : known.withLock { $0[address] }
   }
 
+  /// The address stood for a network that has gone. A connection to it would reach a server of the host.
+  static func isStale(_ address: IPAddress) -> Bool {
+    guard case .v4(let bits) = address, bits > first, bits <= last else { return false }
+    return bits - first <= given.load(ordering: .relaxed) && at(address) == nil
+  }
+
   /// Takes a network in, under an address of a block that programs do not use. None is given again soon: ports that were open at it may
   /// not be closed yet.
   public static func join(
-    from name: String, of process: Int32, application: IPAddress
+    from name: String, of process: Int32, application: IPAddress, container: ContainerInterfaces? = nil
   ) throws(SystemError) -> PrivateNetwork {
     let number = given.add(1, ordering: .relaxed).newValue
     let address = IPAddress.v4(first + number % (last - first))
     guard at(address) == nil else { throw SystemError("name another private network", code: EADDRINUSE) }
-    let network = try PrivateNetwork(from: name, of: process, application: application, at: address)
+    let network = try PrivateNetwork(from: name, of: process, application: application, at: address, container: container)
     known.withLock { $0[address] = network }
     count.add(1, ordering: .relaxed)
     return network

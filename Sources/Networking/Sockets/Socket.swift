@@ -25,6 +25,7 @@ public struct Socket: ~Copyable {
       return try inside.connect(port: port, from: source.map { .ip($0, port: 0) })
     }
     let operation = "connect to \(address)"
+    if let ip = address.ip, PrivateNetworks.isStale(ip) { throw SystemError(operation, code: ECONNREFUSED) }
     let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), operation))
     if address.ip != nil { _ = cl_set_no_delay(socket.descriptor) }
     if let source { try bind(socket.descriptor, to: .ip(source, port: 0)) }

@@ -17,6 +17,8 @@ public enum SocketLimits {
   /// Sockets that are kept ready for each private network: enough for a burst of connections until more sockets arrive. Each
   /// takes some 2 kB in the kernel.
   static let privateSocketsKept = 32
+  /// The same for a container's DNS queries and its other address family. A resolver asks two questions at once.
+  static let otherPrivateSocketsKept: Int = 8
   /// How long the process that makes them may take. It does nothing else.
   static let privateNetworkTimeout: Duration = .milliseconds(500)
   /// How long a message waits for room in systemd's queue, which is not read during a `daemon-reload`.

@@ -45,8 +45,11 @@ struct InboundAdmission {
     return (snapshot.localWorkloads[target.localWorkload].address, target.port)
   }
 
-  /// The pool's key for connections to an application with limits, the same for all ways in.
-  var sharedKey: UInt64? { limits == nil || addressed?.isUsual == false ? nil : target.endpoint }
+  /// The pool's key for connections to the application. With limits it is the same for all ways in. Otherwise it has the address:
+  /// a container that is made anew keeps its endpoint, and the connections into its old network end without a word.
+  func poolKey(of endpoint: UInt64) -> UInt64 {
+    limits == nil || addressed?.isUsual == false ? endpoint &* 31 &+ target.endpoint : target.endpoint
+  }
 
   /// The workload in another state, an index into its local workloads; nil when it is gone.
   func localWorkload(in state: ServingState) -> Int? { state.activity.firstIndex { $0 === activity } }

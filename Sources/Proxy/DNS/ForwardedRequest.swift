@@ -10,6 +10,8 @@ final class ForwardedRequest: TimerHandler {
   fileprivate let request: [UInt8]
   fileprivate let isDatagram: Bool
   fileprivate let worker: Worker
+  /// Of a container, from which it leaves; nil: from the host.
+  fileprivate let network: PrivateNetwork?
   private let kind: DNSRecord.Kind?
   private var then: NameResponder.Send?
   private var unasked: ArraySlice<SocketAddress> = []
@@ -20,7 +22,10 @@ final class ForwardedRequest: TimerHandler {
   private var isTransferring = false
   private var (deadline, nextServer) = (TimerToken.none, TimerToken.none)
 
-  init(_ request: [UInt8], isDatagram: Bool, _ worker: Worker, then: @escaping NameResponder.Send) {
+  init(
+    _ request: [UInt8], isDatagram: Bool, from network: PrivateNetwork?, _ worker: Worker, then: @escaping NameResponder.Send
+  ) {
+    self.network = network
     self.request = request
     self.isDatagram = isDatagram
     self.worker = worker
@@ -28,8 +33,8 @@ final class ForwardedRequest: TimerHandler {
     kind = DNSQuestion(request)?.kind
   }
 
-  func start(at chosen: SocketAddress?, others: [SocketAddress]) {
-    deadline = worker.loop.schedule(after: NameLimits.forwardedTimeout, self)
+  func start(at chosen: SocketAddress?, others: [SocketAddress], within limit: Duration) {
+    deadline = worker.loop.schedule(after: limit, self)
     // An UPDATE is for one server.
     if chosen == nil || kind != nil { unasked = others[...] }
     if let chosen { ask(chosen, isChosen: true) } else { askNext() }
@@ -105,11 +110,16 @@ private final class ServerAttempt: EventHandler {
 
   func open(to server: SocketAddress) {
     do throws(SystemError) {
-      let made = try owner.isDatagram ? Socket.datagrams(to: server) : Socket.connect(to: server)
+      let made = try connect(to: server)
       registration = try owner.worker.loop.register(made.descriptor, self)
       socket = consume made
       if owner.isDatagram { send() }
     } catch { owner.failed(self) }
+  }
+
+  private func connect(to server: SocketAddress) throws(SystemError) -> Socket {
+    if let network = owner.network { return try network.connect(outTo: server, isDatagram: owner.isDatagram) }
+    return try owner.isDatagram ? Socket.datagrams(to: server) : Socket.connect(to: server)
   }
 
   private func send() {

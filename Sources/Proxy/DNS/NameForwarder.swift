@@ -40,20 +40,23 @@ final class NameForwarder {
     return host
   }
 
-  /// - Parameter asked: the application's own choice of a server, where that is known.
+  /// - Parameters:
+  ///   - asked: the application's own choice of a server, where that is known.
+  ///   - network: of a container, which then gets the answer of that server or none.
   func forward(
-    _ request: [UInt8], isDatagram: Bool, to asked: SocketAddress?, _ worker: Worker, then: @escaping NameResponder.Send
+    _ request: [UInt8], isDatagram: Bool, to asked: SocketAddress?, from network: PrivateNetwork? = nil,
+    within limit: Duration = NameLimits.forwardedTimeout, _ worker: Worker, then: @escaping NameResponder.Send
   ) {
     if pending.count >= NameLimits.forwardedMax { pending[oldest]?.giveUp() }
     let number = next
     next += 1
-    let others = host(worker).servers.filter { $0 != asked }
-    let forwarded = ForwardedRequest(request, isDatagram: isDatagram, worker) { [self] response, isLast in
+    let others = network != nil ? [] : host(worker).servers.filter { $0 != asked }
+    let forwarded = ForwardedRequest(request, isDatagram: isDatagram, from: network, worker) { [self] response, isLast in
       if isLast { pending[number] = nil }
       while oldest < next, pending[oldest] == nil { oldest += 1 }
       then(response, isLast)
     }
     pending[number] = forwarded
-    forwarded.start(at: asked, others: others)
+    forwarded.start(at: asked, others: others, within: limit)
   }
 }

@@ -22,12 +22,19 @@ struct NameResponder {
   ///   - send: is called once, perhaps before this returns; for a zone transfer once for each message, and at its end with none.
   func answer(_ message: [UInt8], isDatagram: Bool, server: () -> SocketAddress?, _ send: @escaping Send) {
     let snapshot = worker.state.snapshot
-    let table = worker.state.localWorkload(key: workload).map { snapshot.localWorkloads[$0].outbound }
-    let host = worker.nameForwarder.host(worker)
+    let local = worker.state.localWorkload(key: workload).map { snapshot.localWorkloads[$0] }
+    let (table, network, host) = (local?.outbound, local?.containerNetwork, worker.nameForwarder.host(worker))
     func forward(_ request: [UInt8], then: @escaping Send) {
-      // Port 53 must be no way round the limits on calls out of the mesh.
-      let asked = server().flatMap { Self.mayCallAnybody(table, snapshot) || host.servers.contains($0) ? $0 : nil }
-      worker.nameForwarder.forward(request, isDatagram: isDatagram, to: asked, worker, then: then)
+      let chosen = server()
+      // A container that calls the node's port itself would get the host's name servers.
+      if network != nil, let chosen, chosen.port != NameForwarder.port { return then(DNSQuestion.failure(of: request), true) }
+      // Port 53 must be no way round the limits on calls out of the mesh. An engine's server lies on the container's host.
+      let asked = chosen.flatMap {
+        Self.mayCallAnybody(table, snapshot) || host.servers.contains($0) || network != nil && $0.ip?.inwardKind != nil
+          ? $0 : nil
+      }
+      worker.nameForwarder.forward(
+        request, isDatagram: isDatagram, to: asked, from: asked == nil ? nil : network, worker, then: then)
     }
     guard let question = DNSQuestion(message) else { return forward(message, then: send) }
     switch MeshZone(table: table, in: snapshot).answer(to: question.name, question.kind, searchDomains: host.searchDomains) {
@@ -35,7 +42,14 @@ struct NameResponder {
       let aliases = records.prefix { $0.kind == .cname }
       var others = Array(records[aliases.endIndex...])
       worker.random.shuffle(&others)
-      send(question.reply(.noError, aliases + others, isDatagram: isDatagram), true)
+      let reply = question.reply(.noError, aliases + others, isDatagram: isDatagram)
+      guard let local,
+        let engine = EngineNames(about: question, by: snapshot.workloads[local.workload], in: network, worker, askedOf: server)
+      else { return send(reply, true) }
+      engine.decide(question, for: workload) { asked in
+        guard let asked else { return send(reply, true) }
+        worker.nameForwarder.forward(message, isDatagram: isDatagram, to: asked, from: network, worker, then: send)
+      }
     case .unknown: send(question.reply(table == nil ? .serverFailure : .nameError, isDatagram: isDatagram), true)
     case .loop: send(question.reply(.serverFailure, isDatagram: isDatagram), true)
     case .elsewhere: forward(message, then: send)

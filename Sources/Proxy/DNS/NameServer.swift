@@ -12,6 +12,8 @@ final class NameServer: EventHandler, TimerHandler {
   private var acceptor: Acceptor?
   private var buffer = [UInt8](repeating: 0, count: 4096)
   private var isYielding = false
+  /// Of a container's network, from its first query on.
+  private var conntrack: ConntrackTable?
 
   init(for key: String, at address: SocketAddress, _ worker: Worker) throws(SystemError) {
     self.worker = worker
@@ -21,7 +23,11 @@ final class NameServer: EventHandler, TimerHandler {
       let family = PrivateNetwork.Port.names.firstIndex(where: { $0 == address.port })
     {
       let box = Acceptor.Box(try Listener(on: .ip(ip, port: PrivateNetwork.Port.longNames[family])))
-      acceptor = Acceptor(box, loop: worker.loop) { socket, _ in NameConnection(socket, for: key, worker).open() }
+      acceptor = Acceptor(box, loop: worker.loop) { socket, peer in
+        let isContainer = PrivateNetworks.at(ip)?.container != nil
+        let server = isContainer ? socket.originalDestination(of: peer) ?? socket.localAddress : nil
+        NameConnection(socket, to: server, for: key, worker).open()
+      }
     }
     registration = try worker.loop.register(datagrams.descriptor, self)
     try acceptor?.start()
@@ -49,9 +55,12 @@ final class NameServer: EventHandler, TimerHandler {
     _ = worker.loop.schedule(after: .zero, self)
   }
 
-  /// The connections of a private network are tracked where the node cannot ask.
   private func server(askedBy sender: SocketAddress) -> SocketAddress? {
-    if datagrams.address.isInPrivateNetwork { return nil }
+    if let network = datagrams.address.ip.flatMap(PrivateNetworks.at) {
+      conntrack = conntrack ?? network.makeConntrackTable()
+      let own: IPAddress = sender.ip?.isV6 == true ? .v6(high: 0, low: 1) : .loopback
+      return conntrack?.originalDestination(ofDatagramFrom: sender, to: .ip(own, port: datagrams.address.port ?? 0))
+    }
     let original = worker.nameForwarder.conntrack.originalDestination(ofDatagramFrom: sender, to: datagrams.address)
     return original?.port == NameForwarder.port ? original : nil
   }

@@ -14,7 +14,7 @@ extension Exchange {
     // gRPC is HTTP/2, where the port says nothing.
     if isGRPC, snapshot.clusters[cluster].protocol == .auto { reach.speaksHTTP2 = true }
     if reach.key.source == state.outsideSource { state.fence.separate(&reach.key, of: snapshot.clusters[cluster].service) }
-    if let key = inboundAdmission?.sharedKey { reach.key.endpoint = key }
+    if let key = inboundAdmission?.poolKey(of: reach.key.endpoint) { reach.key.endpoint = key }
     attempt.preface = []
     if let version = snapshot.clusters[cluster].proxyProtocol, reach.key.security != .mesh {
       attempt.preface = caller.proxyHeader(version)
@@ -96,6 +96,7 @@ extension Exchange {
     var key = UpstreamKey(
       source: state.outsideSource, endpoint: UpstreamKey.endpoint(host, port), security: UpstreamKey.Security(security))
     state.fence.separate(&key, of: cluster.service)
+    if let network = caller.port.network { key.keep(for: network) }
     // The protocol of a gateway's client, which may be another node, says nothing of the server.
     let http2 = isGateway ? cluster.protocol.isHTTP2 || isGRPC : caller.isHTTP2
     if !reuse(&key, http2: http2) { connectAnew(key, name, port, cluster, security, http2: http2) }
@@ -173,13 +174,15 @@ extension Exchange {
     // A caller on this node has a limit of its own, and the application may have a shorter one.
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
     let timeout = key.connectTimeout(written, attempt.endpoint)
+    let network = cluster?.discovery == .originalDestination ? caller.port.network : nil
     do throws(ProxyError.ConnectFailure) {
       if http2 {
         attempt.upstream = try worker.connector.openHTTP2Upstream(
-          key, to: address, security, policy, load, limits, state, within: timeout, preface: attempt.preface, for: self)
+          key, to: address, security, policy, load, limits, state, within: timeout, preface: attempt.preface, from: network,
+          for: self)
       } else {
         let connection = try worker.connector.openUpstream(
-          key, to: address, security, policy, load, limits, state, preface: attempt.preface)
+          key, to: address, security, policy, load, limits, state, preface: attempt.preface, from: network)
         attempt.upstream = connection
         try connection?.open(for: self, within: timeout)
       }

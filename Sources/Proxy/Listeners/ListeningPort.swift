@@ -16,6 +16,8 @@ final class ListeningPort: EventHandler, TimerHandler {
   let isCapturedInbound: Bool
   /// For captured inbound connections: the socket lies in the network of one container.
   let isInContainer: Bool
+  /// The address that stands for the caller's own network, where it has one. Its calls out of the mesh leave from there.
+  var network: IPAddress? { isInContainer ? listener.address.ip : nil }
   /// Where it really listens.
   let address: SocketAddress
   /// Connections have to be asked where they came to.

@@ -135,7 +135,7 @@ final class ServingState: Sendable {
     localByKey = ByteTable(local)
     let targets = InboundTargets(state.snapshot)
     inboundTargets = targets
-    workloadAddresses = Lazy { [snapshot = state.snapshot] in WorkloadAddresses(snapshot) }
+    workloadAddresses = Lazy { [snapshot = state.snapshot] in WorkloadAddresses.onThisHost(snapshot) }
     clientAddresses = ClientAddresses(state.snapshot, transparent: state.transparentWorkloads)
     outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) ? 0 : 1) } ?? -2
     fence = LocalEndpointFence(state.snapshot, state.confinement)

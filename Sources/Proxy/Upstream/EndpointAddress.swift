@@ -47,7 +47,7 @@ struct EndpointAddress {
       endpoint, of: cluster.host, cluster.tls, cluster.protocol, cluster.connectionPool.http2, source: source, state)
     key = reach.key
     if key.source == state.outsideSource { state.fence.separate(&key, of: cluster.service) }
-    if let own = inboundAdmission?.sharedKey { key.endpoint = own }
+    if let own = inboundAdmission?.poolKey(of: key.endpoint) { key.endpoint = own }
     speaksHTTP2 = reach.speaksHTTP2
     if key.security == .mesh, let mesh = endpoint.mesh {
       host = mesh.address

@@ -19,8 +19,10 @@ extension UpstreamConnector {
       else { throw .unreachable }
       return end
     }
+    let isChosenByCaller = forwarding.cluster?.discovery == .originalDestination && forwarding.inboundAdmission == nil
     let stream = try upstreamStream(
-      to: address, target.security, state, for: .opaque, keepAlive: forwarding.cluster?.connectionPool.keepAlive)
+      to: address, target.security, state, for: .opaque, keepAlive: forwarding.cluster?.connectionPool.keepAlive,
+      from: isChosenByCaller ? forwarding.caller.port.network : nil)
     let end = SocketEnd(connecting: stream, address: address, loop: worker.loop, for: forwarding)
     end.preface = forwarding.proxyHeader
     do throws(SystemError) {

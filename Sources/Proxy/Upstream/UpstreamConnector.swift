@@ -10,7 +10,8 @@ struct UpstreamConnector {
   /// Begins to connect. Nil when the cluster has all the connections it may have, and this worker has one of them.
   func openUpstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
-    _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, preface: [UInt8] = []
+    _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, preface: [UInt8] = [],
+    from network: IPAddress? = nil
   ) throws(ProxyError.ConnectFailure) -> HTTP1Upstream? {
     if !mayConnect(key, policy, load, limits) {
       // One that lies idle, but may not carry this request, makes room.
@@ -23,7 +24,8 @@ struct UpstreamConnector {
     worker.counters.upstreamConnections += 1
     worker.upstreams.opened(key)
     do throws(ProxyError.ConnectFailure) {
-      let stream = try upstreamStream(to: address, security, state, keepAlive: (policy ?? limits?.pool)?.keepAlive)
+      let stream = try upstreamStream(
+        to: address, security, state, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: network)
       let connection = HTTP1Upstream(stream, to: address, key: key, terms: terms, worker: worker)
       connection.preface = preface
       return connection
@@ -65,7 +67,7 @@ struct UpstreamConnector {
   func openHTTP2Upstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
     _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: Duration,
-    preface: [UInt8] = [],
+    preface: [UInt8] = [], from network: IPAddress? = nil,
     for observer: any UpstreamObserver
   ) throws(ProxyError.ConnectFailure) -> HTTP2Upstream? {
     guard mayConnect(key, policy, load, limits) else { return nil }
@@ -76,7 +78,8 @@ struct UpstreamConnector {
     worker.counters.upstreamConnections += 1
     worker.upstreams.opened(key)
     do throws(ProxyError.ConnectFailure) {
-      let stream = try upstreamStream(to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive)
+      let stream = try upstreamStream(
+        to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: network)
       let connection = HTTP2UpstreamConnection(
         stream, to: address, by: security.siteRoute, key: key, terms: terms, worker: worker)
       connection.preface = preface

@@ -227,6 +227,11 @@ final class Worker: TurnHandler {
     {
       return true
     }
+    if port.isInContainer, let ip = address.ip?.unmapped, ip.isLoopback || ip.isUnspecified,
+      PrivateNetwork.Port.all.contains(address.port ?? 0)
+    {
+      return true
+    }
     return ports.values.contains { own in
       own.address.port == address.port && (own.address.ip == address.ip || own.isOnAnyAddress)
         && (port.isGateway || !own.isGateway) && own.isUDP == port.isUDP

@@ -56,9 +56,10 @@ public struct DNSQuestion: Hashable, Sendable {
   public static func declines(_ response: [UInt8]) -> Bool { [2, 4, 5].contains(response[3] & 15) }
 
   /// The same question for another name.
-  public func query(for other: String) -> [UInt8] {
+  public func query(for other: String, _ otherKind: DNSRecord.Kind? = nil) -> [UInt8] {
+    let number = (otherKind ?? kind).number
     let header = [asked[0], asked[1], asked[2] & 1, 0, 0, 1, 0, 0, 0, 0, 0, 1]
-    return header + DNSRecord.wire(other) + asked.suffix(4) + Self.opt
+    return header + DNSRecord.wire(other) + [UInt8(number >> 8), UInt8(number & 0xFF)] + Array(asked.suffix(2)) + Self.opt
   }
 
   // MARK: Responses

@@ -13,7 +13,7 @@ extension Command {
       says what would break and why. Nothing changes without --yes, which runs the commands in turn and restarts each service
       once.
 
-      A PROGRAM is a unit or a container. If you list some, only those are adopted. The command needs root and a running node.
+      A PROGRAM is a unit, a container or a Compose project. If you list some, only those are adopted. The command needs root and a running node.
       """,
     examples: ["sudo mesh-node adopt", "sudo mesh-node adopt --name postgresql@15-main=db --except cron --yes"],
     options: [
@@ -81,6 +81,8 @@ extension AdoptionPlan.Step {
       let reason = failure.message.replacing("/proc/self/exe", with: "mesh-node")
       throw CommandFailure("\(reason)the adoption has stopped; to go on without it: --except \(program)")
     }
+    // Nothing was restarted, and the command has waited for every container.
+    if kind == .project { return }
     let began = ContinuousClock.now
     var (silent, nextNote) = (probes, Duration.seconds(2))
     while true {
@@ -127,8 +129,10 @@ extension AdoptionPlan {
     var lines: [String] = []
     for step in steps {
       let ports = step.ports.map { "\($0.number)/\($0.protocol)" }.joined(separator: ", ")
-      lines.append(
-        comment("\(step.program) becomes \(step.service), \(ports.isEmpty ? "which only makes calls" : "at \(ports)")", .bold))
+      let result = "becomes \(step.service), \(ports.isEmpty ? "which only makes calls" : "at \(ports)")"
+      let title =
+        step.kind == .project ? "the Compose project \(step.program) brings \(step.service)" : "\(step.program) \(result)"
+      lines.append(comment(title, .bold))
       lines += step.warnings.map { comment("  ! \($0)", .yellow) } + [Terminal.clean(step.commandLine), ""]
     }
     if !skipped.isEmpty {

@@ -66,7 +66,11 @@ struct HostSurveyor {
   private func addMesh(to survey: inout HostSurvey) throws {
     let members = try client.call(AdminAPI.members)
     survey.meshAddresses = Set(members.flatMap { [$0.address, $0.secondAddress ?? ""] }.compactMap { IPAddress($0) })
-    survey.workloads = try client.call(AdminAPI.workloads).filter { $0.namespace == namespace }
+    let workloads = try client.call(AdminAPI.workloads)
+    for workload in workloads where workload.node != client.node {
+      survey.otherNodes[workload.namespace, default: []].insert(workload.node)
+    }
+    survey.workloads = workloads.filter { $0.namespace == namespace }
       .map { HostSurvey.Workload(app: $0.service ?? $0.serviceAccount, node: $0.node) }
     survey.guards = try client.objects("kind=PeerAuthentication,AuthorizationPolicy")
       .filter {
@@ -141,14 +145,15 @@ struct HostSurveyor {
     }
     defer { if let started { _ = try? Systemctl.run("stop", started) } }
     guard engine.hasSocket else { return [] }
-    let attached = AttachedContainers.all.map(\.selector)
+    let attached = AttachedContainers.all.compactMap { try? ContainerPlan($0) }
     var networks: [UInt64: String] = [:]
     return try engine.containers { _, _ in true }.sorted { $0.name < $1.name }.compactMap { container in
       guard let process = container.process else { return nil }
       var program = Program(.container, container.name)
-      program.alias = container.labels["com.docker.compose.service"]
+      program.alias = container.labels[ComposeLabel.service]
+      program.project = program.alias == nil ? nil : container.project
       program.publishedPorts = Set(container.published.values)
-      program.isAttached = attached.contains { $0.matches(name: container.name, labels: container.labels) }
+      program.isAttached = attached.contains { $0.selects(container) }
       program.obstacle = ContainerPlan.obstacle(container)
       guard program.obstacle == nil, let network = ProcessSockets.inode(ofLink: "/proc/\(process)/ns/net", kind: "net") else {
         return program

@@ -29,9 +29,11 @@ final class ApplicationNetwork {
   }
 
   /// In the container that the calling thread has joined.
-  convenience init(ofContainerAt address: IPAddress, ports: [UInt16], _ exclusions: Exclusions, for node: AdminClient) throws {
+  convenience init(
+    ofContainerAt address: IPAddress, ports: [UInt16], mayGetPorts: Bool, _ exclusions: Exclusions, for node: AdminClient
+  ) throws {
     let rules = Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true)
-    try self.init(rules, sockets: Self.listen(takesInbound: !ports.isEmpty), isV6: address.isV6, for: node)
+    try self.init(rules, sockets: Self.listen(takesInbound: mayGetPorts || !ports.isEmpty), isV6: address.isV6, for: node)
     for routes in Routes.allCases { try routes.add() }
   }
 
@@ -43,6 +45,11 @@ final class ApplicationNetwork {
     let maker = SocketMaker(sockets: sockets, isV6: isV6, client: node)
     self.maker = maker
     thread = BackgroundThread { maker.run() }
+  }
+
+  /// Replaces a container's rules.
+  func capture(_ ports: [UInt16], _ exclusions: Exclusions) throws {
+    try nftables.load(Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true))
   }
 
   /// Before each registration, for which the node comes for the sockets.
@@ -85,13 +92,15 @@ final class ApplicationNetwork {
   }
 }
 
-/// Answers the node, which asks by one byte: for so many new sockets, or for those that listen.
+/// Answers the node, which asks by one byte: for so many new sockets, for another kind of them, or for those that listen.
 private final class SocketMaker: @unchecked Sendable {
   private let door = cl_private_network_door()
   private let sockets: [Int32]
   private let isV6: Bool
   private let client: AdminClient
   private var nodes: [Int32] = []
+  /// By connection, where it has asked for others than the application's stream sockets.
+  private var kinds: [Int32: InsideSocketKind] = [:]
   /// The process that is admitted once, where users cannot be told apart.
   private let expected = Mutex<pid_t?>(nil)
   private static let unmappedUser: uid_t = 65_534
@@ -109,6 +118,7 @@ private final class SocketMaker: @unchecked Sendable {
       for entry in polled.dropFirst() where entry.revents != 0 && !answer(entry.fd) {
         close(entry.fd)
         nodes.removeAll { $0 == entry.fd }
+        kinds[entry.fd] = nil
       }
       guard polled[0].revents != 0 else { continue }
       var (address, length) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
@@ -149,22 +159,31 @@ private final class SocketMaker: @unchecked Sendable {
   private func answer(_ node: Int32) -> Bool {
     var count: UInt8 = 0
     guard withUnsafeMutableBytes(of: &count, { Socket.read(node, into: $0) }) == .bytes(1) else { return false }
+    if let kind = InsideSocketKind(rawValue: count) {
+      kinds[node] = kind
+      return true
+    }
     if count == 0 {
       // No copy stays here: SYNs would go on waiting in the queue of a node that has died.
       let netlink = [cl_queue_socket()].filter { $0 >= 0 }
       defer { for socket in netlink { close(socket) } }
       return send(sockets + netlink, to: node)
     }
-    let made = (0..<min(Int(count), Int(CL_DESCRIPTORS_MAX))).compactMap { _ in make() }
+    let made = (0..<min(Int(count), Int(CL_DESCRIPTORS_MAX))).compactMap { _ in
+      make(kinds[node] ?? (isV6 ? .streamV6 : .streamV4))
+    }
     defer { for socket in made { close(socket) } }
     return send(made, to: node)
   }
 
-  private func make() -> Int32? {
-    let socket = cl_socket_stream(isV6 ? AF_INET6 : AF_INET)
+  private func make(_ kind: InsideSocketKind) -> Int32? {
+    let family = kind == .streamV6 || kind == .datagramV6 ? AF_INET6 : AF_INET
+    let isStream = kind == .streamV4 || kind == .streamV6
+    let socket = kind == .netfilter ? cl_queue_socket() : isStream ? cl_socket_stream(family) : cl_socket_datagram(family)
     guard socket >= 0 else { return nil }
+    if kind == .netfilter { return socket }
     // Lets the node call from a client's address.
-    _ = cl_set_transparent(socket, isV6 ? AF_INET6 : AF_INET)
+    if isStream { _ = cl_set_transparent(socket, family) }
     if cl_set_mark(socket, PrivateNetwork.mark) == 0 { return socket }
     close(socket)
     return nil

@@ -1,5 +1,4 @@
 import Admin
-import Capture
 
 /// The calls of the last minutes that depend on workloads which are about to be detached.
 struct BrokenCalls {
@@ -8,9 +7,9 @@ struct BrokenCalls {
   private let edges: [EdgeTraffic]
 
   /// Without a running node it knows none.
-  init(of files: [OptionsFile], client: AdminClient?) {
+  init(of services: [(namespace: String, name: String)], client: AdminClient?) {
     self.client = client
-    services = files.compactMap(\.service)
+    self.services = services
     edges = ((try? client?.call(AdminAPI.traffic))?.edges ?? []).filter(\.mutualTLS)
   }
 

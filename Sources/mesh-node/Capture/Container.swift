@@ -1,3 +1,4 @@
+import Admin
 import CLinux
 import Glibc
 import Networking
@@ -5,6 +6,9 @@ import Nodes
 
 /// A container, or any other process with a network namespace of its own.
 final class Container {
+  static let rootless: String =
+    "is rootless: its published ports are forwarded inside its network, past every policy; run it as root, or attach it without a port"
+
   /// Becomes readable when the process has ended.
   let exitDescriptor: Int32
 
@@ -34,6 +38,34 @@ final class Container {
       !$0.isLoopback
     }
     return own.first { !$0.isV6 } ?? own.first ?? .loopback
+  }
+
+  /// Before the routes of capture are added.
+  func request(isOfProject: Bool) -> ContainerRequest {
+    // Connecting a datagram socket sends nothing. These addresses are reserved, so only a default route leads there.
+    let far: IPAddress = address.isV6 ? .v6(high: 0x3FFF_0FFF_0000_0000, low: 1) : .v4(0xC612_FFFE)
+    var hasDefaultRoute = true
+    do throws(SystemError) { _ = try Socket.datagrams(to: .ip(far, port: 9)) } catch { hasDefaultRoute = false }
+    return ContainerRequest(addresses: Self.addressesWithSubnets, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
+  }
+
+  private static var addressesWithSubnets: [String] {
+    var first: UnsafeMutablePointer<ifaddrs>?
+    guard getifaddrs(&first) == 0, let first else { return [] }
+    defer { freeifaddrs(first) }
+    func bytes(_ address: UnsafeMutablePointer<sockaddr>?, _ family: Int32) -> [UInt8] {
+      guard let raw = address.map(UnsafeRawPointer.init), family == AF_INET || family == AF_INET6 else { return [] }
+      return family == AF_INET
+        ? withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in.self).sin_addr) { Array($0) }
+        : withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in6.self).sin6_addr) { Array($0) }
+    }
+    return sequence(first: first, next: { $0.pointee.ifa_next }).compactMap { entry in
+      let family = Int32(entry.pointee.ifa_addr?.pointee.sa_family ?? 0)
+      guard let address = IPAddress(bytes: bytes(entry.pointee.ifa_addr, family)), !address.isLoopback,
+        !"\(address)".hasPrefix("fe80:")
+      else { return nil }
+      return "\(address)/\(bytes(entry.pointee.ifa_netmask, family).map(\.nonzeroBitCount).reduce(0, +))"
+    }
   }
 
   var hasEnded: Bool {

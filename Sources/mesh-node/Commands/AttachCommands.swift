@@ -5,12 +5,15 @@ import Networking
 
 extension Command {
   static let attach = Command(
-    "attach", .workloads, scope: .node, operands: "UNIT | --container NAME | --pid PID",
-    summary: "make a systemd unit or a container a workload",
+    "attach", .workloads, scope: .node, operands: "UNIT | --compose PROJECT | --container NAME | --pid PID",
+    summary: "make workloads of a systemd unit, a container or a Compose project",
     discussion: """
       For a service, socket or timer, it writes systemd drop-ins. From its next start, the service's connections and DNS
       queries are captured. Containers of podman and Docker are captured at once, and again after each restart. With --pid,
       the command captures the network of a process and runs until that process ends. All forms need root.
+
+      A Compose project becomes a namespace, and each of its services a service with its own account. --port is SERVICE=PORT
+      there, for a port that the project does not declare.
 
       --service defaults to the name of the unit or container, and --port to the ports of a socket or container. If the
       application listens on 127.0.0.1 only, add --address 127.0.0.1.
@@ -20,9 +23,15 @@ extension Command {
       "sudo mesh-node attach postgresql@15-main --service db --service-account db --port 5432 --address 127.0.0.1 --protocol tcp --fail-closed",
       "sudo mesh-node attach invoice.socket --service-account invoice --now",
       "sudo mesh-node attach --container web --service-account web",
+      "sudo mesh-node attach --compose shop",
     ],
     options: ContainerSelector.options + [
       .flag("now", "capture UNIT at once, which restarts a running service"),
+      .value("except", "SERVICE", "leave this service of the project outside the mesh; repeatable"),
+      .flag("ignore-health", "send requests to a container whatever the engine's health check says"),
+      .flag("join", "share the project's services with the workloads that its namespace has already"),
+      .value(
+        "only-project", "PROJECT", "select only containers of this project (default: the one that has the labelled service)"),
       .value("engine-socket", "FILE", "the socket of the container engine (default: Docker's or podman's)"),
       .flag("foreground", "follow the containers in this process, instead of installing a unit that does"),
       .value("pid", "PID", "capture the network of this process"),
@@ -32,8 +41,9 @@ extension Command {
     guard arguments.operands.count + selectors.count + arguments.allValues("pid").count == 1 else {
       throw UsageError("specify one unit, container or process: mesh-node attach UNIT --port PORT")
     }
-    guard !selectors.isEmpty || !arguments.flag("foreground") && arguments.value("engine-socket") == nil else {
-      throw UsageError("--engine-socket and --foreground are for --container and --container-label")
+    let ofContainers = ["engine-socket", "foreground", "except", "join", "only-project", "ignore-health"]
+    if selectors.isEmpty, let option = ofContainers.first(where: { arguments.flag($0) || arguments.value($0) != nil }) {
+      throw UsageError("--\(option) is for --compose, --container and --container-label")
     }
     try requireRoot(arguments)
     if let selector = selectors.first { return try await attachContainers(AttachedContainers(selector), arguments) }
@@ -41,7 +51,7 @@ extension Command {
   }
 
   static let detach = Command(
-    "detach", .workloads, scope: .node, operands: "UNIT... | --container NAME | --all",
+    "detach", .workloads, scope: .node, operands: "UNIT... | --compose PROJECT | --container NAME | --all",
     summary: "take attached units and containers out of the mesh",
     discussion: """
       Withdraws the workloads and removes what attach has written. The applications keep running. The open connections of a
@@ -58,7 +68,7 @@ extension Command {
     ]
   ) { arguments in
     let isAll = arguments.flag("all")
-    let selectors = try ContainerSelector.all(in: arguments)
+    let selectors = try ContainerSelector.all(in: arguments) { AttachedContainers.all.contains(AttachedContainers($0)) }
     guard isAll == (arguments.operands.isEmpty && selectors.isEmpty) else {
       throw UsageError("specify the units to detach, or --all")
     }
@@ -68,7 +78,8 @@ extension Command {
     for unit in units { try unit.requireAttached() }
     for attached in containers { try attached.requireAttached() }
     let (files, client) = (units.map(\.optionsFile) + containers.map(\.optionsFile), try? AdminClient(arguments))
-    let (broken, services) = (BrokenCalls(of: files, client: client), files.compactMap(\.service))
+    let services = files.compactMap(\.service) + containers.flatMap { $0.servicesOfProject(client) }
+    let broken = BrokenCalls(of: services, client: client)
     let checked = CheckedServices(of: files, client: client)
     for file in units.map(\.optionsFile) {
       guard let namespace = file.service?.namespace, let workload = file.workload else { continue }
@@ -178,7 +189,7 @@ extension Command {
     let (engine, containers) = try known ?? attached.findEngine(socketPath: socketPath)
     let plan = try ContainerPlan(attached.selector, arguments, engine: engine, containers: containers)
     if isForeground { return try ContainerFollower(plan).run() }
-    return try await report(attached.attach(plan, containers: containers), arguments)
+    return try await report(attached.attach(plan, containers: containers, joins: arguments.flag("join")), arguments)
   }
 
   private static func attachProcess(_ arguments: Arguments) throws -> ExitStatus {
@@ -188,15 +199,26 @@ extension Command {
     }
     let client = try AdminClient(arguments)
     var request = try WorkloadRequest(arguments)
-    let container = try Container(joining: pid_t(try arguments.number("pid", default: 0, in: 1...UInt64(pid_t.max))))
+    let process = pid_t(try arguments.number("pid", default: 0, in: 1...UInt64(pid_t.max)))
+    guard request.ports.isEmpty || NetworkNamespace(ofProcess: process)?.isRootless != true else {
+      throw CommandFailure("the container of process \(process) \(Container.rootless)")
+    }
+    let (follower, container) = (try FollowerLink(), try Container(joining: process))
+    request.container = container.request(isOfProject: follower?.order.isOfProject == true)
     let address = try request.address.map(applicationAddress) ?? container.address
     request.address = "\(address)"
     let ports = options.exclusions.capturedPorts(of: request.ports, listeningAt: address)
-    let network = try ApplicationNetwork(ofContainerAt: address, ports: ports, options.exclusions, for: client)
+    let discovers = follower?.order.discoversPorts == true
+    let network = try ApplicationNetwork(
+      ofContainerAt: address, ports: ports, mayGetPorts: discovers, options.exclusions, for: client)
+    if discovers { follower?.discovery = PortDiscovery(of: process, network, options.exclusions) }
     defer { for routes in Routes.allCases { try? routes.remove() } }
-    return try WorkloadSupervisor(
+    let status = try WorkloadSupervisor(
       client: client, request: request, command: [], user: nil, stopTimeout: .zero, workloadSocket: "", network: network,
-      container: container
+      container: container, follower: follower
     ).run()
+    // Until the node has dropped the workload, its connects need the rules and routes to be refused instead of hanging.
+    if container.hasEnded { withExtendedLifetime(network) { pause(.milliseconds(500)) } }
+    return status
   }
 }

@@ -49,7 +49,8 @@ extension Command {
     if !arguments.flag("pre") {
       let client = try AdminClient(arguments)
       do {
-        let ofNode = try NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client)
+        let ofNode =
+          try NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client) + ContainerChecks.all(client)
         return results + HardeningChecks.added(to: ofNode, client)
       } catch let failure as CommandFailure {
         let finding = String(failure.message.prefix { $0 != "\n" })

@@ -126,6 +126,8 @@ def swift_libraries(program):
 
 
 class DebianHost:
+    confined = CONFINED
+
     def __init__(self, name="host", libraries="", disk=None, image=IMAGE):
         """`libraries` is a folder of this machine that the host may read.
 
@@ -141,7 +143,7 @@ class DebianHost:
         namespaces = ["unshare", "--cgroup", "--mount", "--pid", "--ipc", "--uts", "--net", "--fork", "--kill-child"]
         self.process = subprocess.Popen(
             [*self.in_group(self.group), "setpriv", "--pdeathsig", "KILL", *namespaces,
-             "bash", "-c", BOOT, "boot", self.image, self.disk or self.scratch, self.name, self.libraries, *CONFINED],
+             "bash", "-c", BOOT, "boot", self.image, self.disk or self.scratch, self.name, self.libraries, *self.confined],
             env=ENVIRONMENT, stdin=subprocess.DEVNULL, start_new_session=True)
         try:
             eventually(self.has_booted, f"{self.name} boots", 120)
@@ -181,7 +183,7 @@ class DebianHost:
             options.setdefault("stdin", subprocess.DEVNULL)
         enter = ["nsenter", "--target", str(self.pid), "--cgroup", "--mount", "--pid", "--ipc", "--uts", "--net", "--root", "--wd"]
         done = subprocess.run(
-            [*self.in_group(f"{self.group}/init.scope"), *enter, *CONFINED, "bash", "-ec", script],
+            [*self.in_group(f"{self.group}/init.scope"), *enter, *self.confined, "bash", "-ec", script],
             env=ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=timeout, **options)
         if check and done.returncode != 0:
             raise RuntimeError(f"{self.name}: {script}: exit code {done.returncode}\n{done.stdout}")

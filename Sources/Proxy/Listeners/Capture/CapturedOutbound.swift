@@ -49,7 +49,9 @@ struct CapturedOutbound {
     let caller = DownstreamConnectionInfo(syn.source, connectedTo: syn.destination, isTLS: false, on: port)
     let found = identify(address, number, for: caller, in: names)
     let request = found.request
-    let isRoutedByRequests = found.readsRequests && !(found.declared == .auto && found.isInDoubt)
+    let isVirtual = AddressBlock.virtual.contains { $0.contains(address.bytes) }
+    guard !isVirtual || isDown(request, in: names) else { return syn.decide(.accept) }
+    let isRoutedByRequests = found.readsRequests && !(found.declared == .auto && (found.isInDoubt || isVirtual))
     guard !isRoutedByRequests, caller.callsWorkload || !TCPRouter.needsServerName(request, in: names.routes),
       let input = routeInput(for: request, of: caller)
     else { return syn.decide(.accept) }
@@ -57,6 +59,17 @@ struct CapturedOutbound {
     let forwarding = TCPForwarding(end, from: caller, for: input, worker: worker)
     end.forwarding = forwarding
     forwarding.open()
+  }
+
+  /// The service has gone, or none of its endpoints is ready, and its calls do not wait for one.
+  private func isDown(_ request: TCPRequest, in names: NameTable) -> Bool {
+    let snapshot = worker.state.snapshot
+    guard let index = names.routes.port(request.port)?.ownCluster(of: request.host) else {
+      return snapshot.names.unclaimedHost(at: request.address) != nil
+    }
+    let endpoints = snapshot.clusters[index].endpoints
+    return !endpoints.isEmpty && !endpoints.contains { $0.health == .healthy || $0.health == .unreachable }
+      && snapshot.clusters[index].service.flatMap { snapshot.services[$0].endpointWait } == nil
   }
 
   /// Finds the service that an address stands for, and notes at `caller` how its calls are routed.

@@ -1,6 +1,7 @@
 import Admin
 import Capture
 import Glibc
+import Networking
 
 /// Installs and removes the unit that follows containers.
 extension AttachedContainers {
@@ -32,35 +33,91 @@ extension AttachedContainers {
   }
 
   /// Returns the lines of a report.
-  func attach(_ plan: ContainerPlan, containers: [EngineContainer]) async throws -> [String] {
+  ///
+  /// - Parameter joins: a project may share its services with workloads that its namespace has already.
+  func attach(_ plan: ContainerPlan, containers all: [EngineContainer], joins: Bool) async throws -> [String] {
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; keep this command running with --foreground")
     }
-    guard plan.guardRules == nil || !containers.isEmpty || !plan.request.ports.isEmpty else {
+    let containers = all.filter(plan.selects)
+    guard plan.guardRules == nil || !containers.isEmpty || plan.arguments.contains(where: { $0.hasPrefix("--port=") }) else {
       throw UsageError("there is no such container yet; say which ports --fail-closed is to guard: --port PORT")
     }
+    try refuseSecondAttachment(of: containers)
+    if case .project = selector, !joins, !Self.all.contains(self) { try refuseSharing(plan, containers) }
     try Systemctl.requirePackaged(unit)
     let arguments = ["--engine-socket=\(plan.engine.socketPath)"] + plan.arguments
     for (path, text) in files(arguments: arguments, socketUnit: plan.engine.socketUnit) { try UnitFile.write(text, to: path) }
     try Systemctl.run("enable", unit)
     try Systemctl.run("restart", unit)
     if plan.guardRules == nil { ContainerGuard.lift(selector) }
-    let ports = plan.request.ports.map { "\($0)" }.joined(separator: ", ")
-    let service = "\(plan.request.namespace)/\(plan.request.service)"
-    let line = "\(selector) is attached as \(service), \(ports.isEmpty ? "without a port" : "port \(ports)"), by \(unit)"
     let running = containers.filter { $0.process != nil }
-    guard !running.isEmpty else {
-      return [line, "\(containers.isEmpty ? "there is none yet" : "none runs"); capture begins when one starts"]
-    }
     try await waitUntilRegistered(running, plan)
-    return [line, "captured: \(running.map(\.name).joined(separator: ", "))"]
+    let state =
+      running.isEmpty
+      ? "\(containers.isEmpty ? "there is none yet" : "none runs"); capture begins when one starts"
+      : "captured: \(running.map(\.name).sorted().joined(separator: ", "))"
+    var warnings: [String] = []
+    if case .project(let project) = plan.workloads {
+      // The mesh's name would hide the engine's.
+      for name in project.except.sorted().map(ServiceName.made) {
+        if let warning = await plan.client.forgetDetached(name, in: plan.namespace) { warnings.append(warning) }
+      }
+    }
+    return describe(plan, all) + [state] + warnings + running.compactMap { Self.warningOfUDP($0, plan) }
+  }
+
+  private static func warningOfUDP(_ container: EngineContainer, _ plan: ContainerPlan) -> String? {
+    let sockets = ProcessSockets.tables("udp", of: "\(container.process ?? 0)").filter { $0.local.ip?.isLoopback == false }
+    let ports = Set(sockets.filter { $0.state == .unconnected }.compactMap(\.local.port).filter { $0 < 32_768 }).sorted()
+    guard !ports.isEmpty, let request = try? plan.request(for: container), !request.ports.isEmpty else { return nil }
+    return "UDP port \(ports.map { "\($0)" }.joined(separator: ", ")) is not reached by the name \(request.service) any more; "
+      + "call \(container.name), or leave it outside the mesh"
+  }
+
+  private func describe(_ plan: ContainerPlan, _ containers: [EngineContainer]) -> [String] {
+    func words(_ request: WorkloadRequest) -> String {
+      let ports = request.ports.map { "\($0)" }.joined(separator: ", ")
+      return "\(request.namespace)/\(request.service), \(ports.isEmpty ? "without a port" : "port \(ports)")"
+    }
+    switch plan.workloads {
+    case .alike(let request): return ["\(selector) is attached as \(words(request)), by \(unit)"]
+    case .project(let project):
+      let services = containers.compactMap { container in
+        project.reasonToSkip(container).map { "\(ComposeProject.service(of: container)) is not attached: it \($0)" }
+          ?? (try? plan.request(for: container)).map(words)
+      }
+      let hasRuntime = (try? plan.engine.defaultRuntime()) == DockerDaemonFile.runtime || plan.engine.socketUnit != nil
+      return ["\(selector) is attached by \(unit)"] + Set(services).sorted().map { "  \(Terminal.clean($0))" }
+        + (hasRuntime ? [] : ["to capture new containers before their first call: mesh-node container-runtime install"])
+    }
+  }
+
+  private func refuseSecondAttachment(of containers: [EngineContainer]) throws {
+    for other in Self.all where other != self {
+      guard let plan = try? ContainerPlan(other), let taken = containers.first(where: plan.selects) else { continue }
+      throw CommandFailure("\(taken.name) is attached already; detach it first: mesh-node detach \(other.selector.option)")
+    }
+  }
+
+  /// Two databases under one name would each get half of the writes.
+  private func refuseSharing(_ plan: ContainerPlan, _ containers: [EngineContainer]) throws {
+    let own = Set(containers.compactMap { try? plan.request(for: $0).service })
+    let others = try plan.client.call(AdminAPI.workloads).filter {
+      $0.namespace == plan.namespace && $0.health != "leaving" && (own.isEmpty || own.contains($0.service ?? $0.serviceAccount))
+    }
+    guard !others.isEmpty else { return }
+    let names = Set(others.map { "\($0.service ?? $0.serviceAccount) on \($0.node)" }).sorted().joined(separator: ", ")
+    throw CommandFailure(
+      "the namespace \(plan.namespace) has \(names) already\n"
+        + "to share these services and their identities, add --join; to keep the project apart, add --namespace NAME")
   }
 
   private func waitUntilRegistered(_ containers: [EngineContainer], _ plan: ContainerPlan) async throws {
     let deadline = ContinuousClock.now + Self.captureTimeout
     while true {
       let workloads = ((try? plan.client.call(AdminAPI.workloads)) ?? []).filter {
-        $0.node == plan.client.node && $0.namespace == plan.request.namespace && $0.health != "leaving"
+        $0.node == plan.client.node && $0.namespace == plan.namespace && $0.health != "leaving"
       }
       guard let missing = containers.first(where: { !workloads.map(\.name).contains(plan.workloadName(of: $0)) }) else {
         return
@@ -70,6 +127,17 @@ extension AttachedContainers {
       }
       try await Task.sleep(for: .milliseconds(100))
     }
+  }
+
+  /// Those of its containers, and those of the namespace that have no workload any more.
+  func servicesOfProject(_ client: AdminClient?) -> [(namespace: String, name: String)] {
+    guard case .project = selector, let plan = try? ContainerPlan(self) else { return [] }
+    let containers = plan.engine.isStopped ? [] : ((try? plan.engine.containers(selector)) ?? []).filter(plan.selects)
+    let absent = ((try? client?.call(AdminAPI.absentServices)) ?? []).filter { $0.namespace == plan.namespace }.map(\.name)
+    // Under --namespace, those may be anybody's.
+    let names =
+      containers.compactMap { try? plan.request(for: $0).service } + (plan.namespace == selector.serviceName ? absent : [])
+    return Set(names).sorted().map { (plan.namespace, $0) }
   }
 
   func requireAttached() throws {

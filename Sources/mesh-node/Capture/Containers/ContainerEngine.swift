@@ -1,4 +1,5 @@
 import Capture
+import Cluster
 import FoundationEssentials
 import Glibc
 import HTTPCodec
@@ -38,10 +39,41 @@ struct ContainerEngine {
     }
   }
 
-  /// Becomes readable when a container has started.
-  func startEvents() throws -> BlockingConnection {
-    // {"type":["container"],"event":["start"]}
-    try request("/events?filters=%7B%22type%22%3A%5B%22container%22%5D%2C%22event%22%3A%5B%22start%22%5D%7D")
+  /// Has a line for each change of a container that concerns its workload. HTTP/1.0 spares the reader chunks.
+  func events() throws -> BlockingConnection {
+    let filters = #"{"type":["container"],"event":["start","kill","pause","unpause","health_status"]}"#
+    return try request("/events?filters=\(queryEscaped(filters))", version: "1.0")
+  }
+
+  /// A connection to Docker's socket would start it again.
+  var isStopped: Bool {
+    guard ["/run/docker.sock", "/var/run/docker.sock"].contains(socketPath), Systemctl.isRunning,
+      let facts = try? Systemctl.facts(of: "docker.service")
+    else { return false }
+    return facts["LoadState"] == "loaded" && ["inactive", "deactivating", "failed"].contains(facts["ActiveState"])
+      && (try? Systemctl.property("ActiveState", of: "docker.socket")) == "active"
+  }
+
+  func defaultRuntime() throws -> String? {
+    struct Info: Decodable {
+      enum CodingKeys: String, CodingKey { case runtime = "DefaultRuntime" }
+
+      let runtime: String?
+    }
+    let info: Info? = try get("/info")
+    return info?.runtime
+  }
+
+  /// Nil where Docker's files about it cannot be read.
+  static func container(starting process: pid_t, in directory: String) -> EngineContainer? {
+    func read<Value: Decodable>(_ name: String) -> Value? {
+      let bytes = try? readFile("\(directory)/\(name)", bytesMax: CommandLineLimits.answerBytesMax)
+      return bytes.flatMap { try? JSONDecoder().decode(Value.self, from: Data($0)) }
+    }
+    guard let stored: EngineContainer.Details = read("config.v2.json"),
+      let host: EngineContainer.Settings = read("hostconfig.json")
+    else { return nil }
+    return EngineContainer(starting: process, stored, hostConfig: host)
   }
 
   /// nil for 404.
@@ -60,12 +92,12 @@ struct ContainerEngine {
     }
   }
 
-  private func request(_ target: String) throws -> BlockingConnection {
+  private func request(_ target: String, version: String = "1.1") throws -> BlockingConnection {
     do throws(BlockingConnection.Failure) {
       let connection = try BlockingConnection(family: AF_UNIX, timeout: Self.timeout)
       let code = SocketAddress.unix(path: socketPath).withSockaddr { connect(connection.descriptor, $0, $1) == 0 ? 0 : errno }
       guard code == 0 else { throw .system(errno: code ?? ENAMETOOLONG) }
-      try connection.send(Array("GET \(target) HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".utf8))
+      try connection.send(Array("GET \(target) HTTP/\(version)\r\nhost: localhost\r\nconnection: close\r\n\r\n".utf8))
       return connection
     } catch { throw failure("\(error)") }
   }

@@ -1,41 +1,63 @@
 import Capture
+import FoundationEssentials
 import Glibc
 import Networking
 
-/// Keeps one `mesh-node attach --pid` running for each selected container.
+/// Keeps one `mesh-node attach --pid` running for each selected container, and tells it what the engine knows.
 final class ContainerFollower {
-  /// Between two looks at the host's interfaces and the gate, which cost little.
+  private struct Followed {
+    var container: EngineContainer
+    var since: UInt64 = UInt64(max(0, Date().timeIntervalSince1970) * 1000)
+    var child: ChildProcess?
+    var nextAttempt: ContinuousClock.Instant = .now
+    var link: FollowerSocket?
+    var told: FollowerSocket.Order?
+    var report: FollowerSocket.Report = FollowerSocket.Report()
+    var stoppingUntil: ContinuousClock.Instant?
+    /// The runtime, which starts or signals the container when this closes.
+    var waiting: FollowerSocket?
+  }
+
   private static let tick: Duration = .seconds(1)
-  /// Between two requests to the engine while nothing is known to have changed.
-  private static let quietInterval: Duration = .seconds(30)
+  /// A container that outlives its stop signal by this much has ignored it. Databases take minutes to stop.
+  private static let stopTimeout: Duration = .seconds(300)
+  /// A node that has crashed is back sooner, and connections wait for it.
+  private static let nodeGracePeriod: Duration = .seconds(10)
 
   private let plan: ContainerPlan
-  /// With `--fail-closed`.
-  private let closed: (rules: ContainerGuard, host: Nftables)?
-  private var events: BlockingConnection?
+  private let watch: EngineWatch
+  private let path: String = "\(FollowerSocket.directory)/\(getpid()).sock"
   /// By the container's process.
-  private var children: [pid_t: ChildProcess] = [:]
-  private var interfaces: Set<UInt32> = []
-  private var nextLook = ContinuousClock.now
+  private var followed: [pid_t: Followed] = [:]
+  /// Connections of the runtime that have not named their container yet.
+  private var unread: [FollowerSocket] = []
+  private var nodeLastSeen: ContinuousClock.Instant = .now
   private var reported: [String] = []
 
   init(_ plan: ContainerPlan) throws {
     self.plan = plan
-    closed = try plan.guardRules.map { ($0, try Nftables()) }
+    watch = try EngineWatch(plan)
   }
 
   func run() throws -> ExitStatus {
-    if let closed { try closed.rules.loadGate(admitting: [], by: closed.host) }
+    let listener = try FollowerSocket(listeningAt: path)
+    defer { unlink(path) }
+    watch.start()
     // At boot, containers start only after this.
     ServiceManager.notify("READY=1")
     while !Signals.pending().contains(where: [SIGTERM, SIGINT, SIGHUP].contains) {
       reapChildren()
-      if events == nil { events = try? plan.engine.startEvents() }
-      if hasEvents() || restoreGate() || interfaces != NetworkNamespace.ownInterfaces || .now >= nextLook { look() }
-      Signals.wait(on: events.map { [$0.descriptor] } ?? [], timeout: Self.tick)
+      let news = watch.takeNews()
+      take(news)
+      while let (connection, process) = listener.accept() { admit(connection, of: process) }
+      readRuntimes()
+      releaseWithoutNode()
+      report([news.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile))
+      let sockets = unread + followed.values.flatMap { [$0.link, $0.waiting] }.compactMap(\.self)
+      Signals.wait(on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: Self.tick)
     }
-    for child in children.values { child.signal(SIGTERM) }
-    while !children.isEmpty {
+    for child in followed.values.compactMap(\.child) { child.signal(SIGTERM) }
+    while followed.values.contains(where: { $0.child != nil }) {
       Signals.wait(on: [], timeout: Self.tick)
       _ = Signals.pending()
       reapChildren()
@@ -44,57 +66,90 @@ final class ContainerFollower {
   }
 
   private func reapChildren() {
-    for (process, child) in children where child.poll() != nil {
-      children[process] = nil
-      nextLook = min(nextLook, .now + Self.tick)
+    for (process, old) in followed where old.child?.poll() != nil {
+      followed[process] = Followed(container: old.container, since: old.since, nextAttempt: .now + Self.tick)
     }
   }
 
-  /// Their content does not matter: the list of containers is the truth.
-  private func hasEvents() -> Bool {
-    guard let descriptor = events?.descriptor else { return false }
-    var chunk = [UInt8](repeating: 0, count: 64 * 1024)
-    let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))
-    if count == 0 || count < 0 && errno != EAGAIN { (events, nextLook) = (nil, min(nextLook, .now + Self.tick)) }
-    return count > 0
-  }
-
-  /// Returns whether another program had removed it.
-  private func restoreGate() -> Bool {
-    guard let closed, !closed.rules.hasGate(closed.host) else { return false }
-    try? closed.rules.loadGate(admitting: [], by: closed.host)
-    return true
-  }
-
-  private func look() {
-    // Before the engine is asked: it locks a container while it starts it, so it then tells the process of every selected container
-    // that has one of these interfaces.
-    interfaces = NetworkNamespace.ownInterfaces
-    var problems: [String] = []
-    do {
-      let containers = try plan.engine.containers(plan.selector)
-      if let closed {
-        for network in containers.compactMap(\.network) where !network.isOwn { try closed.rules.loadSeal(in: network) }
-        try closed.rules.loadGate(admitting: interfaces, by: closed.host)
+  private func take(_ news: EngineWatch.News) {
+    for container in news.containers ?? [] {
+      guard let process = container.process else { continue }
+      followed[process, default: Followed(container: container)].container = container
+    }
+    for (process, one) in followed {
+      if news.signals.contains(where: { $0.stops(one.container, knownSince: one.since) }) {
+        followed[process]?.stoppingUntil = .now + Self.stopTimeout
       }
-      problems = try containers.compactMap(capture)
-    } catch { problems = [(error as? CommandFailure)?.message ?? "\(error)"] }
-    for problem in problems where !reported.contains(problem) { Terminal.errorLine(problem) }
-    reported = problems
-    nextLook = .now + (problems.isEmpty ? Self.quietInterval : Self.tick)
+      // The number of an ended process may soon be another's.
+      let isListed = news.containers?.contains { $0.process == process } ?? true
+      if one.child == nil, one.container.network == nil || !isListed && one.waiting == nil { followed[process] = nil }
+    }
+  }
+
+  private func admit(_ connection: FollowerSocket, of process: pid_t) {
+    guard let key = followed.first(where: { $0.value.child?.pid == process })?.key else { return unread.append(connection) }
+    followed[key]?.link = connection
+  }
+
+  private func readRuntimes() {
+    unread = unread.filter { runtime in
+      switch runtime.receive(FollowerSocket.Step.self) {
+      case nil: return !runtime.hasEnded
+      case .start(let process, let directory):
+        guard let container = ContainerEngine.container(starting: process, in: directory), plan.selects(container) else {
+          break
+        }
+        followed[process, default: Followed(container: container)].waiting = runtime
+      case .signal(let process, let number):
+        guard let one = followed[process], one.link != nil, one.container.isStopped(by: number) else { break }
+        followed[process]?.stoppingUntil = .now + Self.stopTimeout
+        followed[process]?.waiting = runtime
+      }
+      return false
+    }
+  }
+
+  /// As for a unit, traffic bypasses the mesh while the node is stopped, unless `--fail-closed` forbids that.
+  private func releaseWithoutNode() {
+    let waiting = followed.values.filter { !$0.report.isRegistered }.compactMap(\.child)
+    guard plan.guardRules == nil, !waiting.isEmpty, !plan.client.isListening else { return nodeLastSeen = .now }
+    if .now >= nodeLastSeen + Self.nodeGracePeriod { for child in waiting { child.signal(SIGTERM) } }
   }
 
   /// Returns why a running container stays outside the mesh.
-  private func capture(_ container: EngineContainer) throws -> String? {
-    guard let process = container.process, children[process] == nil, container.network != nil else { return nil }
-    if let obstacle = ContainerPlan.obstacle(container) { return obstacle }
+  private func reconcile(_ process: pid_t) -> String? {
+    guard var one = followed[process] else { return nil }
+    defer { followed[process] = one }
+    one.report = one.link?.receive(FollowerSocket.Report.self) ?? one.report
+    _ = one.waiting?.receive(FollowerSocket.Step.self)
+    if one.link?.hasEnded == true { one.link = nil }
+    let isStopping = one.stoppingUntil.map { .now < $0 } ?? false
+    if (isStopping ? one.report.isWithdrawn : one.report.isRegistered) || one.waiting?.hasEnded == true { one.waiting = nil }
+    let order = plan.order(for: one.container, isStopping: isStopping)
+    if let link = one.link, exchange(&one.told, with: order) != order { link.send(order) }
+    guard one.child == nil, .now >= one.nextAttempt else { return nil }
+    if let obstacle = plan.obstacle(one.container) {
+      one.waiting = nil
+      return obstacle
+    }
     // Its connections would wait for the node.
-    guard closed != nil || plan.client.isListening else { return "\(container.name) waits for node \(plan.client.node)" }
+    guard plan.guardRules != nil || plan.client.isListening else {
+      return "\(one.container.name) waits for node \(plan.client.node)"
+    }
+    do { one.child = try start(process, one.container) } catch { return (error as? CommandFailure)?.message ?? "\(error)" }
+    return nil
+  }
+
+  private func start(_ process: pid_t, _ container: EngineContainer) throws -> ChildProcess {
     var environment = currentEnvironment()
-    environment["NOTIFY_SOCKET"] = nil
-    children[process] = try ChildProcess(
+    (environment["NOTIFY_SOCKET"], environment[FollowerSocket.variable]) = (nil, path)
+    return try ChildProcess(
       [ProgramArguments.all[0], "attach", "--pid=\(process)"] + plan.arguments(for: container), environment: environment,
       diesWithParent: true)
-    return nil
+  }
+
+  private func report(_ problems: [String]) {
+    for problem in problems where !reported.contains(problem) { Terminal.errorLine(Terminal.clean(problem)) }
+    reported = problems
   }
 }

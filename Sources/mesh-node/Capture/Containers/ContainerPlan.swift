@@ -3,41 +3,101 @@ import Capture
 import Networking
 import SnapshotModel
 
-/// What `attach --container` is to do, with the defaults that the engine's containers give.
+/// What an attachment of containers is to do, with the defaults that the engine's containers give.
 struct ContainerPlan {
+  enum Workloads {
+    /// The options describe them all.
+    case alike(WorkloadRequest)
+    case project(ComposeProject)
+  }
+
   let selector: ContainerSelector
   let engine: ContainerEngine
   let client: AdminClient
-  let request: WorkloadRequest
+  let workloads: Workloads
+  let namespace: String
   /// With `--fail-closed`.
   let guardRules: ContainerGuard?
   /// Of `attach`, without those that name the containers.
   let arguments: [String]
+  /// Those of them that each `attach --pid` gets.
+  private let shared: [String]
+  private let onlyProject: String?
+  private let ignoresEngineHealth: Bool
 
   /// - Parameter containers: those that exist; none where the arguments are complete.
   init(_ selector: ContainerSelector, _ given: Arguments, engine: ContainerEngine, containers: [EngineContainer]) throws {
-    if case .label = selector, given.value("name") != nil {
+    (self.selector, self.engine, client) = (selector, engine, try AdminClient(given))
+    let flags = given.flag("ignore-health") ? ["--ignore-health"] : []
+    ignoresEngineHealth =
+      !flags.isEmpty || ["health-path", "health-grpc", "health-exec", "health-port"].contains { given.value($0) != nil }
+    onlyProject = try Self.onlyProject(of: selector, given, containers)
+    let capture = try CaptureOptions(given)
+    let (ports, address): ([UInt16], String?)
+    if case .project = selector {
+      let options = try ProjectOptions(given, namespace: selector.serviceName, containers: containers)
+      (workloads, namespace, shared) = (.project(options.project), options.namespace, options.shared)
+      arguments = options.shared + options.own + flags
+      (ports, address) = (options.project.furtherPorts.values.flatMap(\.self), nil)
+    } else {
+      let options = try Self.options(of: selector, given, containers)
+      (workloads, namespace, shared) = (.alike(options.request), options.request.namespace, options.run)
+      arguments = options.run + flags + (onlyProject.map { ["--only-project=\($0)"] } ?? [])
+      (ports, address) = (options.request.ports, options.request.address)
+    }
+    let captured = capture.exclusions.capturedPorts(of: ports, listeningAt: try address.map(Command.applicationAddress) ?? .any)
+    guardRules = capture.failsClosed ? ContainerGuard(selector, ports: captured, exclusions: capture.exclusions) : nil
+    for container in containers.filter(selects) {
+      if let obstacle = obstacle(container) { throw CommandFailure(obstacle) }
+    }
+  }
+
+  /// The plan of an attachment that exists.
+  init(_ attached: AttachedContainers) throws {
+    let given = try Arguments(attached.arguments, for: .attach)
+    let engine = given.value("engine-socket").map(ContainerEngine.init(socketPath:)) ?? .docker
+    try self.init(attached.selector, given, engine: engine, containers: [])
+  }
+
+  private static func options(of selector: ContainerSelector, _ given: Arguments, _ containers: [EngineContainer]) throws
+    -> AttachOptions
+  {
+    if case .labels = selector, given.value("name") != nil {
       throw UsageError("--name is for one workload; those of --container-label are named after their containers")
     }
+    guard given.value("except") == nil, !given.flag("join") else { throw UsageError("--except and --join are for --compose") }
     let ports = containers.first?.ports ?? []
     let options = try AttachOptions(given, defaults: ["--service=\(selector.serviceName)"] + ports.map { "--port=\($0)" })
     for container in containers {
-      if let obstacle = Self.obstacle(container) { throw CommandFailure(obstacle) }
       for port in options.request.ports where !container.ports.contains(port) {
         guard let inner = container.published[port] else { continue }
         throw UsageError(
           "\(port) is the host's port; \(container.name) listens on \(inner): --port \(inner) --service-port \(port)")
       }
     }
-    let capture = try CaptureOptions(given)
-    let captured = capture.exclusions.capturedPorts(
-      of: options.request.ports, listeningAt: try options.request.address.map(Command.applicationAddress) ?? .any)
-    self.selector = selector
-    self.engine = engine
-    client = try AdminClient(given)
-    request = options.request
-    arguments = options.run
-    guardRules = capture.failsClosed ? ContainerGuard(selector, ports: captured, exclusions: capture.exclusions) : nil
+    return options
+  }
+
+  /// A project that comes later must not get this one's identities by having a service of the same name.
+  private static func onlyProject(of selector: ContainerSelector, _ given: Arguments, _ containers: [EngineContainer]) throws
+    -> String?
+  {
+    if let project = given.value("only-project") { return project }
+    guard selector.spansProjects else { return nil }
+    let projects = Set(containers.compactMap(\.project)).sorted()
+    guard projects.count <= 1 else {
+      throw CommandFailure(
+        "the projects \(projects.joined(separator: ", ")) have such containers; attach each: mesh-node attach --compose \(projects[0])"
+      )
+    }
+    return projects.first
+  }
+
+  func selects(_ container: EngineContainer) -> Bool {
+    guard selector.matches(name: container.name, labels: container.labels),
+      (onlyProject ?? container.project) == container.project
+    else { return false }
+    return if case .project(let project) = workloads { project.reasonToSkip(container) == nil } else { true }
   }
 
   static func obstacle(_ container: EngineContainer) -> String? {
@@ -46,28 +106,69 @@ struct ContainerPlan {
       + "mesh-node run --capture host --cgroup PATH"
   }
 
+  func obstacle(_ container: EngineContainer) -> String? {
+    if let obstacle = Self.obstacle(container) { return obstacle }
+    do {
+      let request = try request(for: container)
+      try request.validate(nodeAddress: "127.0.0.1")
+      return request.ports.isEmpty || container.network?.isRootless != true ? nil : "\(container.name) \(Container.rootless)"
+    } catch {
+      return "\(container.name): \((error as? AdminFailure)?.message ?? (error as? UsageError)?.message ?? "\(error)")"
+    }
+  }
+
+  func request(for container: EngineContainer) throws -> WorkloadRequest {
+    try WorkloadRequest(Arguments(describe(container), for: .run))
+  }
+
   func workloadName(of container: EngineContainer) -> String {
-    if case .label = selector { ServiceName.made(of: container.name) } else { request.workloadName }
+    if case .name = selector, case .alike(let request) = workloads {
+      request.workloadName
+    } else {
+      ServiceName.made(of: container.name)
+    }
+  }
+
+  private func describe(_ container: EngineContainer) -> [String] {
+    let own: [String] = if case .project(let project) = workloads { project.arguments(for: container) } else { [] }
+    return shared.filter { $0 != "--fail-closed" } + own + ["--name=\(workloadName(of: container))"]
   }
 
   /// Of `attach --pid`.
   func arguments(for container: EngineContainer) -> [String] {
-    let published = container.published.filter { request.ports.contains($0.value) }
-    return arguments.filter { $0 != "--fail-closed" } + ["--name=\(workloadName(of: container))"]
-      + published.map { "--label=\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
+    let ports = (try? request(for: container).ports) ?? []
+    let published = container.published.filter { ports.contains($0.value) }
+    return describe(container) + published.map { "--label=\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
+  }
+
+  func order(for container: EngineContainer, isStopping: Bool) -> FollowerSocket.Order {
+    let condition = container.condition
+    let isOverruled = ignoresEngineHealth && (condition == .starting || condition == .unhealthy)
+    let isOfProject = if case .project = workloads { true } else { false }
+    return FollowerSocket.Order(
+      isOfProject: isOfProject, discoversPorts: isOfProject && ComposeProject.discoversPorts(of: container),
+      notReady: isOverruled ? nil : condition.map { "the container engine says that it is \($0.rawValue)" },
+      isStopping: isStopping)
   }
 }
 
 extension ContainerSelector {
   static let options: [CommandOption] = [
+    .value("compose", "PROJECT", "all containers of this Compose project"),
     .value("container", "NAME", "the container of podman or Docker with this name"),
-    .value("container-label", "KEY=VALUE", "all containers with this label"),
+    .value("container-label", "KEY=VALUE", "all containers with this label; repeatable"),
   ]
 
-  static func all(in arguments: Arguments) throws -> [ContainerSelector] {
+  /// - Parameter areLabelsOne: several labels select together, rather than each its own attachment.
+  static func all(in arguments: Arguments, areLabelsOne: (ContainerSelector) -> Bool = { _ in true }) throws
+    -> [ContainerSelector]
+  {
     do {
-      return try arguments.allValues("container").map { try ContainerSelector(name: $0) }
-        + arguments.allValues("container-label").map { try ContainerSelector(label: $0) }
+      let labels = arguments.allValues("container-label")
+      let single = try labels.map { try ContainerSelector(label: $0) }
+      let together = labels.count > 1 ? (try? ContainerSelector(labels: labels)).flatMap { areLabelsOne($0) ? $0 : nil } : nil
+      return try arguments.allValues("compose").map { try ContainerSelector(project: $0) }
+        + arguments.allValues("container").map { try ContainerSelector(name: $0) } + (together.map { [$0] } ?? single)
     } catch { throw UsageError("\(error)") }
   }
 }

@@ -1,0 +1,31 @@
+import Glibc
+import Networking
+import Primitives
+
+/// The `ContainerInterfaces` of a registration.
+public struct ContainerRequest: Codable, Sendable, Hashable {
+  /// A container has an address or two on each of its networks.
+  private static let addressesMax: Int = 64
+
+  /// Such as `172.18.0.3/16`.
+  public var addresses: [String]
+  public var hasDefaultRoute: Bool
+  public var isOfProject: Bool
+
+  public init(addresses: [String], hasDefaultRoute: Bool, isOfProject: Bool) {
+    self.addresses = Array(addresses.prefix(Self.addressesMax))
+    (self.hasDefaultRoute, self.isOfProject) = (hasDefaultRoute, isOfProject)
+  }
+
+  func interfaces(toldBy peer: PeerCredentials?) throws -> ContainerInterfaces {
+    // These addresses attract the calls of the host's other workloads.
+    guard let peer, peer.user == 0 || peer.user == getuid() else {
+      throw AdminFailure(code: .invalid, message: "only root and the node's user may register a container")
+    }
+    let blocks = addresses.compactMap { AddressBlock($0) }
+    guard blocks.count == addresses.count, blocks.count <= Self.addressesMax else {
+      throw AdminFailure(code: .invalid, message: "a container has at most \(Self.addressesMax) addresses, like 172.18.0.3/16")
+    }
+    return ContainerInterfaces(addresses: blocks, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
+  }
+}

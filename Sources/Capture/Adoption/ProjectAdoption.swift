@@ -1,0 +1,46 @@
+/// Plans the adoption of Compose projects, each as a whole and in a namespace of its own.
+struct ProjectAdoption {
+  typealias Program = HostSurvey.Program
+
+  let survey: HostSurvey
+  let wishes: AdoptionWishes
+
+  /// A container that the operator names is attached by itself.
+  func isAttachedWithProject(_ program: Program) -> Bool {
+    program.project != nil && !wishes.only.contains(program.id) && wishes.names[program.id] == nil
+  }
+
+  func add(_ chosen: [Program], to plan: inout AdoptionPlan) {
+    for (project, programs) in Dictionary(grouping: chosen, by: { $0.project ?? "" }).sorted(by: { $0.key < $1.key }) {
+      let members = survey.programs.filter { $0.project == project }
+      if let reason = reasonToSkip(project, members) {
+        plan.skipped += programs.map { AdoptionPlan.Skipped(program: $0.id, reason: reason) }
+      } else {
+        plan.steps.append(step(for: project, programs, members))
+      }
+    }
+  }
+
+  private func reasonToSkip(_ project: String, _ members: [Program]) -> String? {
+    if members.contains(where: \.isAttached) { return "a part of its project \(project) is attached already" }
+    guard !wishes.options.contains("--namespace"), let others = survey.otherNodes[ServiceName.made(of: project)] else {
+      return nil
+    }
+    return "the namespace of its project has workloads on \(others.sorted().joined(separator: ", ")); "
+      + "run mesh-node attach --compose \(project) with --join to share their services, or with --namespace NAME"
+  }
+
+  private func step(for project: String, _ programs: [Program], _ members: [Program]) -> AdoptionPlan.Step {
+    let services = Set(programs.compactMap(\.alias))
+    let left = Set(members.filter { $0.obstacle == nil }.compactMap(\.alias)).subtracting(services).sorted()
+    var warnings = ["all workloads of the mesh can call its services, also at unpublished ports, until a policy says otherwise"]
+    let published = Set(programs.filter { !$0.publishedPorts.isEmpty }.compactMap(\.alias)).sorted()
+    if !published.isEmpty {
+      warnings.append("STRICT and ALLOW policies will refuse the outside clients of \(published.joined(separator: ", "))")
+    }
+    return AdoptionPlan.Step(
+      kind: .project, program: project, service: services.sorted().joined(separator: ", "), ports: [],
+      arguments: ["attach", "--compose", project] + left.flatMap { ["--except", $0] } + wishes.options, warnings: warnings,
+      possibleHTTPPorts: [])
+  }
+}

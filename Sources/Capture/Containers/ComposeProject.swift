@@ -1,0 +1,67 @@
+import Primitives
+
+/// The labels of containers that say what they are in a project.
+public enum ComposeLabel {
+  public static let project: String = "com.docker.compose.project"
+  public static let service: String = "com.docker.compose.service"
+  /// `True` for a container of `docker compose run`.
+  static let oneOff: String = "com.docker.compose.oneoff"
+  static let version: String = "mesh-node.io/version"
+  /// Between commas, each as `--port` takes it. They replace the ports that the engine knows.
+  static let ports: String = "mesh-node.io/ports"
+}
+
+/// Makes workloads of a Compose project's containers. The project is a namespace, and each service has its own account.
+public struct ComposeProject: Sendable {
+  /// As many as a workload can have.
+  public static let portsMax: Int = 64
+
+  /// Services that stay outside the mesh.
+  public var except: Set<String> = []
+  /// By service, ports besides those that its containers declare.
+  public var furtherPorts: [String: Set<UInt16>] = [:]
+
+  public init() {}
+
+  public static func service(of container: EngineContainer) -> String { container.labels[ComposeLabel.service] ?? "" }
+
+  /// Nil for a container that becomes a workload.
+  public func reasonToSkip(_ container: EngineContainer) -> String? {
+    if except.contains(Self.service(of: container)) { return "is named by --except" }
+    if container.networkMode == "host" { return "shares the host's network" }
+    if container.networkMode == "none" { return "has no network" }
+    return container.networkMode.hasPrefix("container:")
+      ? "shares another container's network, and is one workload with it" : nil
+  }
+
+  /// The values of `--port`. A container of `docker compose run` has the service's identity, and gets none of its calls.
+  public func ports(of container: EngineContainer) -> [String] {
+    guard container.labels[ComposeLabel.oneOff] != "True" else { return [] }
+    if let written = container.labels[ComposeLabel.ports] { return written.split { $0 == "," || $0 == " " }.map(String.init) }
+    let service = Self.service(of: container)
+    let further = (furtherPorts[service] ?? []).subtracting(container.ports).sorted()
+    // A wide range of exposed ports must not push out those that are in use.
+    let numbers = container.ports.prefix(max(0, Self.portsMax - further.count)) + further.prefix(Self.portsMax)
+    return numbers.map { "\(Self.name(ofPort: $0, of: service))=\($0)" }
+  }
+
+  /// It says the protocol, where that is known.
+  public static func name(ofPort port: UInt16, of service: String) -> String {
+    "\(KnownSoftware(containerNamed: service).protocolName(of: port) ?? "port")-\(port)"
+  }
+
+  /// Whether it also gets the ports that it opens without declaring them.
+  public static func discoversPorts(of container: EngineContainer) -> Bool {
+    container.labels[ComposeLabel.oneOff] != "True" && container.labels[ComposeLabel.ports] == nil
+  }
+
+  /// Of `attach --pid`, without the namespace.
+  public func arguments(for container: EngineContainer) -> [String] {
+    let service = ServiceName.made(of: Self.service(of: container))
+    // Images have a label `version`, too, with any text.
+    let usual = container.labels["version"].flatMap { $0.first == "v" && ServiceName.made(of: $0) == $0 ? $0 : nil }
+    let version = container.labels[ComposeLabel.version] ?? usual ?? "v1"
+    return ["--service=\(service)", "--service-account=\(service)", "--version=\(version)"]
+      + ports(of: container).map { "--port=\($0)" }
+  }
+}

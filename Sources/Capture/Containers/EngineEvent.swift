@@ -1,0 +1,23 @@
+/// A line of the engine's `GET /events`.
+public struct EngineEvent: Decodable, Sendable {
+  private enum CodingKeys: String, CodingKey { case action = "Action", actor = "Actor", nanoseconds = "timeNano" }
+
+  private struct Actor: Decodable {
+    private enum CodingKeys: String, CodingKey { case attributes = "Attributes" }
+
+    let attributes: [String: String]?
+  }
+
+  private let action: String?
+  private let actor: Actor?
+  private let nanoseconds: UInt64?
+
+  public var isSignal: Bool { action == "kill" }
+
+  /// - Parameter milliseconds: since 1970, when its process was first seen. An event that is read late may mean the one before.
+  public func stops(_ container: EngineContainer, knownSince milliseconds: UInt64) -> Bool {
+    guard let nanoseconds, nanoseconds / 1_000_000 >= milliseconds else { return false }
+    guard isSignal, actor?.attributes?["name"] == container.name else { return false }
+    return actor?.attributes?["signal"].flatMap { Int32($0) }.map(container.isStopped(by:)) == true
+  }
+}

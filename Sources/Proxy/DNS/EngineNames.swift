@@ -1,0 +1,56 @@
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// Asks Docker's name server whether its answer for a short name has to stand, although the mesh has a service of that name.
+///
+/// It does where it means another container, as nearly every Compose project has a `db`. It also does where it means the container
+/// that asks: a server binds to its name, and a health check calls that name before the service has an endpoint.
+struct EngineNames {
+  /// The engine answers for its containers at once. For other names it may wait for the host's servers.
+  private static let timeout: Duration = .seconds(1)
+
+  private let network: PrivateNetwork
+  private let server: SocketAddress
+  private let worker: Worker
+
+  /// Nil where the mesh's answer holds without asking.
+  init?(
+    about question: DNSQuestion, by asking: WorkloadFacts, in network: PrivateNetwork?, _ worker: Worker,
+    askedOf server: () -> SocketAddress?
+  ) {
+    guard let network, let container = network.container, !question.name.contains("."),
+      !container.isOfProject || question.name == asking.service, let server = server(), server.ip?.isLoopback == true,
+      server.port == NameForwarder.port
+    else { return nil }
+    (self.network, self.server, self.worker) = (network, server, worker)
+  }
+
+  /// - Parameters:
+  ///   - workload: the `WorkloadFacts.key` of the container that asks.
+  ///   - then: gets the engine's server where that has to answer.
+  func decide(_ question: DNSQuestion, for workload: String, then: @escaping (SocketAddress?) -> Void) {
+    // Whatever was asked for: the mesh's IPv6 address must not stand beside another container's IPv4 address.
+    let kind: DNSRecord.Kind = network.application.isV6 ? .aaaa : .a
+    let query = question.query(for: question.name, kind)
+    worker.nameForwarder.forward(query, isDatagram: true, to: server, from: network, within: Self.timeout, worker) {
+      response, _ in
+      let addresses = (DNSResponse(response, to: kind)?.records ?? []).filter { $0.kind == kind }.compactMap {
+        IPAddress(bytes: $0.data)
+      }
+      let neighbours = addresses.filter { network.container?.isOnLink($0) == true }
+      let isOwn = neighbours.contains { one in network.container?.addresses.contains { $0.address == one.bytes } == true }
+      let isOther = !neighbours.isEmpty && !neighbours.contains { isEndpoint($0, of: question.name, seenBy: workload) }
+      then(isOwn || isOther && network.container?.isOfProject == false ? server : nil)
+    }
+  }
+
+  private func isEndpoint(_ address: IPAddress, of name: String, seenBy workload: String) -> Bool {
+    let state = worker.state
+    guard let table = state.localWorkload(key: workload).map({ state.snapshot.localWorkloads[$0].outbound }),
+      state.snapshot.tcp.indices.contains(table)
+    else { return false }
+    return state.workloadAddresses.value.isContainer(at: address.description, endpointOf: name, in: state.snapshot.tcp[table])
+  }
+}

@@ -1,0 +1,107 @@
+import Capture
+import FoundationEssentials
+import Glibc
+import Networking
+import Primitives
+import Synchronization
+
+/// Asks the engine about the selected containers whenever something has changed, and keeps the rules of `--fail-closed`.
+///
+/// It has a thread of its own: the engine does not answer for a container that is starting, and that start may wait for the follower.
+final class EngineWatch: @unchecked Sendable {
+  struct News {
+    /// Nil while they are as before.
+    var containers: [EngineContainer]?
+    var signals: [EngineEvent] = []
+    var problem: String?
+  }
+
+  /// Between two looks at the host's interfaces and the gate, which cost little.
+  private static let tick: Duration = .seconds(1)
+  /// Between two requests to the engine while nothing is known to have changed.
+  private static let quietInterval: Duration = .seconds(30)
+  /// An event has all labels of its container.
+  private static let eventBytesMax: Int = 1 << 20
+
+  /// Becomes readable with news.
+  let descriptor: Int32
+  private let wakeDescriptor: Int32
+  private let news: Mutex<News> = Mutex(News())
+
+  // Confined to the thread.
+  private let plan: ContainerPlan
+  private let closed: (rules: ContainerGuard, host: Nftables)?
+  private var events: BlockingConnection?
+  private var unread: [UInt8] = []
+  private var interfaces: Set<UInt32> = []
+  private var nextLook: ContinuousClock.Instant = .now
+
+  init(_ plan: ContainerPlan) throws {
+    self.plan = plan
+    closed = try plan.guardRules.map { ($0, try Nftables()) }
+    if let closed { try closed.rules.loadGate(admitting: [], by: closed.host) }
+    (descriptor, wakeDescriptor) = try Socket.pair()
+  }
+
+  func start() { _ = BackgroundThread { self.run() } }
+
+  func takeNews() -> News {
+    var bytes = [UInt8](repeating: 0, count: 256)
+    while read(descriptor, &bytes, bytes.count) > 0 {}
+    return news.withLock { exchange(&$0, with: News(problem: $0.problem)) }
+  }
+
+  private func tell(_ change: (inout News) -> Void) {
+    news.withLock { change(&$0) }
+    _ = write(wakeDescriptor, "!", 1)
+  }
+
+  private func run() {
+    while true {
+      if hasEvents() || restoreGate() || interfaces != NetworkNamespace.ownInterfaces || .now >= nextLook { look() }
+      var entry = pollfd(fd: events?.descriptor ?? -1, events: Int16(POLLIN), revents: 0)
+      _ = poll(&entry, 1, Int32(Self.tick.inMilliseconds))
+    }
+  }
+
+  /// The list of containers is the truth. It only lacks that a container has been told to stop.
+  private func hasEvents() -> Bool {
+    guard let descriptor = events?.descriptor else { return false }
+    var chunk = [UInt8](repeating: 0, count: 64 * 1024)
+    let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))
+    if count == 0 || count < 0 && errno != EAGAIN { (events, unread, nextLook) = (nil, [], min(nextLook, .now + Self.tick)) }
+    guard count > 0 else { return false }
+    let lines = (unread + chunk[..<count]).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+    unread = Array((lines.last ?? []).suffix(Self.eventBytesMax))
+    let signals = lines.dropLast().compactMap { try? JSONDecoder().decode(EngineEvent.self, from: Data($0)) }.filter(\.isSignal)
+    if !signals.isEmpty { tell { $0.signals += signals } }
+    return true
+  }
+
+  /// Returns whether another program had removed it.
+  private func restoreGate() -> Bool {
+    guard let closed, !closed.rules.hasGate(closed.host) else { return false }
+    try? closed.rules.loadGate(admitting: [], by: closed.host)
+    return true
+  }
+
+  private func look() {
+    // Before the engine is asked: it locks a container while it starts it, so it then tells the process of every selected container
+    // that has one of these interfaces.
+    interfaces = NetworkNamespace.ownInterfaces
+    nextLook = .now + Self.tick
+    do {
+      guard !plan.engine.isStopped else { throw CommandFailure("the container engine is stopped") }
+      if events == nil { events = try? plan.engine.events() }
+      let containers = try plan.engine.containers(plan.selector).filter(plan.selects)
+      if let closed {
+        for network in containers.compactMap(\.network) where !network.isOwn { try closed.rules.loadSeal(in: network) }
+        try closed.rules.loadGate(admitting: interfaces, by: closed.host)
+      }
+      if events != nil { nextLook = .now + Self.quietInterval }
+      tell { ($0.containers, $0.problem) = (containers, nil) }
+    } catch {
+      tell { $0.problem = (error as? CommandFailure)?.message ?? "\(error)" }
+    }
+  }
+}

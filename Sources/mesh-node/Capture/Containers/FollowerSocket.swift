@@ -1,0 +1,84 @@
+import FoundationEssentials
+import Glibc
+import Networking
+import Primitives
+
+/// The socket at which a `ContainerFollower` talks with its workloads and with the runtime. Each message is a JSON object.
+final class FollowerSocket {
+  /// From the follower to the `attach --pid` of a container.
+  struct Order: Codable, Equatable {
+    var isOfProject: Bool
+    var discoversPorts: Bool
+    var notReady: String?
+    var isStopping: Bool
+  }
+
+  /// From that process to the follower.
+  struct Report: Codable, Equatable {
+    /// The container's calls work.
+    var isRegistered: Bool = false
+    /// It gets no requests, and has answered those that it had.
+    var isWithdrawn: Bool = false
+  }
+
+  /// From the runtime, which goes on when the follower closes the connection.
+  enum Step: Codable {
+    /// - Parameter directory: has the engine's files about the container.
+    case start(process: pid_t, directory: String)
+    case signal(process: pid_t, number: Int32)
+  }
+
+  static let directory: String = "/run/mesh-containers"
+  /// Tells `attach --pid` the path of its follower's socket.
+  static let variable: String = "MESH_FOLLOWER_SOCKET"
+  private static let type: Int32 = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
+
+  let descriptor: Int32
+  private(set) var hasEnded: Bool = false
+
+  private init(_ descriptor: Int32) { self.descriptor = descriptor }
+
+  deinit { close(descriptor) }
+
+  convenience init(listeningAt path: String) throws {
+    mkdir(Self.directory, 0o700)
+    unlink(path)
+    self.init(socket(AF_UNIX, Self.type | Int32(SOCK_NONBLOCK.rawValue), 0))
+    guard SocketAddress.unix(path: path).withSockaddr({ bind(descriptor, $0, $1) }) == 0, listen(descriptor, SOMAXCONN) == 0
+    else {
+      throw CommandFailure("cannot listen at \(path): \(errorText(errno))")
+    }
+  }
+
+  /// Nil where nobody listens.
+  convenience init?(connectingTo path: String) {
+    self.init(socket(AF_UNIX, Self.type | Int32(SOCK_NONBLOCK.rawValue), 0))
+    guard SocketAddress.unix(path: path).withSockaddr({ connect(descriptor, $0, $1) }) == 0 else { return nil }
+  }
+
+  func accept() -> (connection: FollowerSocket, process: pid_t)? {
+    let accepted = Glibc.accept(descriptor, nil, nil)
+    guard accepted >= 0 else { return nil }
+    let socket = Socket(adopting: accepted)
+    let process = (try? socket.peerCredentials())?.process ?? 0
+    return (FollowerSocket(socket.release()), process)
+  }
+
+  func send(_ message: some Encodable) {
+    let bytes = Array((try? JSONEncoder().encode(message)) ?? Data())
+    _ = Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL))
+  }
+
+  /// The latest of those that have arrived.
+  func receive<Message: Decodable>(_ type: Message.Type, within timeout: Duration = .zero) -> Message? {
+    var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+    guard poll(&entry, 1, Int32(timeout.inMilliseconds)) > 0 else { return nil }
+    var (buffer, latest) = ([UInt8](repeating: 0, count: 2 * Int(PATH_MAX)), Message?.none)
+    while true {
+      let count = recv(descriptor, &buffer, buffer.count, Int32(MSG_DONTWAIT))
+      if count == 0 || count < 0 && errno != EAGAIN { hasEnded = true }
+      guard count > 0 else { return latest }
+      latest = try? JSONDecoder().decode(Message.self, from: Data(buffer[..<count]))
+    }
+  }
+}

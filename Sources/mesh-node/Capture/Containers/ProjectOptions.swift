@@ -1,0 +1,59 @@
+import Admin
+import Capture
+import Networking
+import Primitives
+
+/// The options of `attach --compose`.
+struct ProjectOptions {
+  /// The others describe one service, which a project's labels do.
+  private static let allowed: Set<String> = ["namespace", "port", "label", "exclude", "exclude-inbound", "fail-closed"]
+
+  let namespace: String
+  private(set) var project: ComposeProject = ComposeProject()
+  /// Those that hold for every container.
+  let shared: [String]
+
+  /// - Parameter containers: their open ports are remembered, since a container that starts does not listen yet.
+  init(_ given: Arguments, namespace defaultNamespace: String, containers: [EngineContainer]) throws {
+    if let other = AttachOptions.all.map(\.name).first(where: {
+      !Self.allowed.contains($0) && (given.flag($0) || given.value($0) != nil)
+    }) {
+      throw UsageError("--\(other) is for one service; attach that with --container-label, and name it here with --except")
+    }
+    var common = given
+    common.values["port"] = nil
+    let options = try AttachOptions(common, defaults: ["--service=project", "--namespace=\(defaultNamespace)"])
+    (namespace, shared) = (options.request.namespace, options.run.filter { $0 != "--service=project" })
+    project.except = Set(given.allValues("except"))
+    for text in given.allValues("port") {
+      let parts = text.split(separator: "=")
+      guard parts.count == 2, let port = UInt16(parts[1]), port > 0 else {
+        throw UsageError("with --compose, --port is SERVICE=PORT, like api=9000, not '\(text)'")
+      }
+      project.furtherPorts[String(parts[0]), default: []].insert(port)
+    }
+    let services = Set(containers.map(ComposeProject.service))
+    if !services.isEmpty, let unknown = project.except.union(project.furtherPorts.keys).subtracting(services).min() {
+      throw UsageError("the project has no service '\(unknown)'; it has \(services.sorted().joined(separator: ", "))")
+    }
+    for container in containers where project.reasonToSkip(container) == nil {
+      // The guard of --fail-closed has to know all ports before the engine runs.
+      let declared = Set(container.ports.prefix(ComposeProject.portsMax))
+      let ports =
+        given.flag("fail-closed") ? container.openPorts.union(declared) : container.openPorts.subtracting(container.ports)
+      if !ports.isEmpty { project.furtherPorts[ComposeProject.service(of: container), default: []].formUnion(ports) }
+    }
+  }
+
+  /// The rest, as the follower gets them.
+  var own: [String] {
+    let ports = project.furtherPorts.sorted { $0.key < $1.key }.flatMap { service, ports in
+      ports.sorted().map { "--port=\(service)=\($0)" }
+    }
+    return project.except.sorted().map { "--except=\($0)" } + ports
+  }
+}
+
+extension EngineContainer {
+  var openPorts: Set<UInt16> { process.map(PortDiscovery.openPorts) ?? [] }
+}
