@@ -117,9 +117,10 @@ class LastingLab(ReloadableMesh):
         return self.sessions[-1]
 
     def reload(self, node: str, *options: str) -> int:
-        """Returns the process that was replaced."""
-        self.replaced.append(self.json("reload", *options, node=node)["previousProcess"])
-        return self.replaced[-1]
+        """Returns the process that was replaced. Until that has reported, other nodes may still open sessions through it."""
+        self.replaced.append(old := self.json("reload", *options, node=node)["previousProcess"])
+        eventually(lambda: has_ended(old) or self.old_processes(node).get(old) is not None, "the old process takes no new session", 120)
+        return old
 
     def old_processes(self, node: str) -> dict[int, int | None]:
         """With their connections."""
