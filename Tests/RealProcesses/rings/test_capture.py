@@ -509,6 +509,9 @@ def test_containers_are_joined_by_process_id(lab):
     inside = f"nsenter -t {pid} --net"
     lab.n1.run(f"""ip link add box up type veth peer eth0 netns {pid}; ip address add 203.0.113.1/24 dev box
         {inside} sh -c 'ip address add 203.0.113.2/24 dev eth0; ip link set eth0 up; ip route add default via 203.0.113.1'""")
+    # Its calls out of the mesh leave from its own network, so the host has to pass them on, as an engine would.
+    lab.n1.run("""echo 1 >/proc/sys/net/ipv4/ip_forward
+        nft 'table ip engine { chain leaving { type nat hook postrouting priority 100; ip saddr 203.0.113.2 oif eth0 masquerade; }; }'""")
     # Docker's rule for its own name server turns on connection tracking like this one.
     lab.n1.run(f"{inside} nft 'table ip engine {{ chain out {{ type nat hook output priority -100; udp dport 1 redirect; }}; }}'")
     lab.n1.copy(PROGRAMS / "query.py", "/opt/query.py")
@@ -533,6 +536,7 @@ def test_containers_are_joined_by_process_id(lab):
     lab.n1.await_service("box")
     lab.n1.run("systemctl stop box")
     eventually(lambda: not lab.n1.succeeds("systemctl is-active attach-again"), "attach ends with its container")
+    lab.n1.run("nft delete table ip engine; echo 0 >/proc/sys/net/ipv4/ip_forward")
 
 
 def test_a_private_network_needs_no_privilege(lab):
