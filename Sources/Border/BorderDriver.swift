@@ -75,7 +75,7 @@ final class BorderDriver: TurnHandler {
   }
 
   func closeIfIdle() -> Int {
-    let count: Int = sites.values.flatMap(\.links).reduce(0) { $0 + $1.streamCount }
+    let count: Int = sites.values.reduce(0) { $0 + $1.streamCount }
     if count == 0 { isClosed = true }
     return count
   }

@@ -10,6 +10,8 @@ enum BorderLimits {
   /// Of one border with one site: eight borders there, each with a process that is being replaced.
   static let linksMax: Int = 16
   static let guestLinksMax: Int = 4
+  /// Links that have ended and still have streams, with one site. A line that pauses often leaves one each time.
+  static let endedLinksMax: Int = 64
   /// Streams that one site has open at one border. Each is a connection of one worker and identity to one port, and takes a descriptor.
   static let streamsMax: Int = 16_384
   static let guestStreamsMax: Int = 256
@@ -25,13 +27,12 @@ enum BorderLimits {
   static let tick: Duration = .milliseconds(200)
   /// On a node that is no border.
   static let slowTick: Duration = .seconds(5)
-  /// Between the news of a silent link and the reset of its streams: callers shall know before they choose again.
+  /// Between the news of a silent link and the reset of its streams that have not begun: callers shall know before they choose again.
   static let resetDelay: Duration = .milliseconds(150)
   /// How long a border that has just started lets streams wait for its links.
   static let settlingTime: Duration = .seconds(3)
   /// Below the 30 seconds after which some NATs and load balancers forget an idle connection.
   static let keepAlive: Duration = .seconds(28)
-  static let laneSilence: Duration = .seconds(120)
   /// How long sent bytes may go unacknowledged: within a site, and on one connection of a link whose others work.
   static let stallWithinSite: Duration = .seconds(3)
   static let stallBetweenSites: Duration = .seconds(15)

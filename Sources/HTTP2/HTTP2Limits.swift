@@ -37,6 +37,10 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var connectionSendBuffer = 1024 * 1024
   /// The reset after an early response waits for a round trip. Other nodes need no such care.
   public var delaysResetAfterResponse = true
+  /// Large responses take turns, behind the small ones. Otherwise a server follows the client's priorities, by default in order.
+  public var sharesBandwidth: Bool = false
+  /// Keeps the unacknowledged data within a `FlightWindow`. For a connection that relays carry, whose buffers TCP does not see.
+  public var limitsFlight: Bool = false
 
   public init() {}
 
@@ -57,6 +61,7 @@ public struct HTTP2Limits: Hashable, Sendable {
     limits.message.trailerBytes += 128 * 32
     limits.continuations += 1
     limits.delaysResetAfterResponse = false
+    limits.sharesBandwidth = true
     return limits
   }()
 }

@@ -128,6 +128,11 @@ extension HTTP2Session {
     if !bytes.isEmpty {
       stream.sendBuffer.append(bytes.span)
       bufferedBytes += bytes.count
+      stream.hasBody = true
+      if stream.pending >= limits.frameBytes, !stream.isBulk, limits.sharesBandwidth, role == .server {
+        stream.isBulk = true
+        SessionOptions.letTakeTurns(stream.id, in: session)
+      }
       resume(stream)
     }
     let mayGoOn = stream.pending < limits.streamSendBuffer && bufferedBytes < limits.connectionSendBuffer

@@ -240,6 +240,9 @@ extension HTTP2Session {
     let number = withUnsafeBytes(of: payload) { UInt64(bigEndian: $0.loadUnaligned(as: UInt64.self)) }
     if number == Self.shutdownPing {
       if shutdown == .announced { finishShutdown() }
+    } else if number == Self.flightPing {
+      flight?.acknowledge(at: now)
+      probeFlight()
     } else if role == .server, number >> 32 == Self.earlyResponsePing {
       guard let stream = stream(Int32(truncatingIfNeeded: number)), stream.sendEnds, stream.pending == 0 else { return }
       if !stream.messageHasEnded { endEarly(stream) }
@@ -256,6 +259,12 @@ extension HTTP2Session {
     if pending == 0, !stream.sendEnds {
       stream.isDeferred = true
       return NGHTTP2_ERR_DEFERRED.rawValue
+    }
+    var length = min(length, dataBytesMax)
+    if limits.limitsFlight, pending > 0, let room = flight?.room {
+      // The library asks again at the next `send`, which the answer to a PING brings about.
+      guard room > 0 else { return NGHTTP2_ERR_PAUSE.rawValue }
+      length = min(length, room)
     }
     flags.pointee |= NGHTTP2_DATA_FLAG_NO_COPY.rawValue
     if pending <= length, stream.sendEnds {
@@ -288,10 +297,15 @@ extension HTTP2Session {
     }
     stream.sendStart += length
     bufferedBytes -= length
+    if limits.limitsFlight {
+      flight?.send(length)
+      probeFlight()
+    }
     controlFrames.give(Self.controlFramesPerWork)
     compact(stream)
     if stream.isPaused, stream.pending <= limits.streamSendBuffer / 2 { resumed.append(stream) }
-    return 0
+    // The library would go on with all the data that the windows allow.
+    return output.pointee.count < dataBytesMax ? 0 : NGHTTP2_ERR_PAUSE.rawValue
   }
 
   private func compact(_ stream: HTTP2Stream) {

@@ -71,6 +71,11 @@ public final class HTTP2Session {
   @exclusivity(unchecked) var shutdown = Shutdown.none
   @exclusivity(unchecked) var lastGoAwayIsWritten = false
 
+  @exclusivity(unchecked) var flight: FlightWindow?
+  /// Of this `send`, and so of a DATA frame. On a slow line, a whole frame would hold the other streams up.
+  @exclusivity(unchecked) var dataBytesMax: Int = .max
+  private static let dataBytesMin: Int = 4096
+
   enum Shutdown { case none, announced, final }
 
   /// Streams kept warm for their next use.
@@ -96,6 +101,7 @@ public final class HTTP2Session {
     walk = FrameWalk(after: role == .server ? NGHTTP2_CLIENT_MAGIC.utf8.count : 0)
     open()
     submitSettings(allowsExtendedConnect: allowsExtendedConnect)
+    if limits.limitsFlight { flight = FlightWindow() }
   }
 
   deinit {
@@ -204,6 +210,16 @@ public final class HTTP2Session {
 
   // MARK: Sending
 
+  /// With `HTTP2Limits.limitsFlight`, call it before each `send`.
+  public func advance(to now: Instant) {
+    self.now = now
+    probeFlight()
+  }
+
+  func probeFlight() { if flight?.probe(at: now) == true { ping(Self.flightPing) } }
+
+  static let flightPing: UInt64 = 0x666C_6967_6874_0000
+
   /// Something waits to be sent.
   public var wantsWrite: Bool {
     failure == nil ? nghttp2_session_want_write(session) != 0 || !cutStreams.isEmpty : !lastGoAwayIsWritten
@@ -221,6 +237,7 @@ public final class HTTP2Session {
   @discardableResult
   public func send(into output: inout [UInt8], upTo limit: Int = 256 * 1024) -> Bool {
     guard !isReceiving, self.output == nil else { return true }
+    dataBytesMax = max(limit, Self.dataBytesMin)
     var wantsMore = true
     while failure == nil, wantsMore, output.count < limit {
       withUnsafeMutablePointer(to: &output) { pointer in

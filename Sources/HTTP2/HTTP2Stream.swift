@@ -52,8 +52,14 @@ public final class HTTP2Stream {
   @exclusivity(unchecked) var isDeferred = false
   /// The writer was told to pause and waits for `canWrite`.
   @exclusivity(unchecked) var isPaused = false
+  /// A whole frame or more has waited, so it takes turns with the others.
+  @exclusivity(unchecked) var isBulk = false
+  @exclusivity(unchecked) var hasBody = false
 
   public init() {}
+
+  /// Client: sending its request once more would do no harm.
+  public var awaitsResponseToIdempotentHead: Bool { !hasFinalHead && !hasBody && sendEnds && method.isIdempotent }
 
   /// Bytes written to the stream and not yet framed: the peer's window, or the connection, does not take them.
   public var pending: Int { sendBuffer.count - sendStart }
@@ -84,6 +90,8 @@ public final class HTTP2Stream {
     sendTrailers = nil
     isDeferred = false
     isPaused = false
+    isBulk = false
+    hasBody = false
   }
 
   /// Bytes of buffer a stream keeps for its next use.

@@ -21,14 +21,24 @@ struct SessionOptions {
 
   func delete() { nghttp2_option_del(pointer) }
 
+  /// Without that function, the library has no priorities of RFC 9218, and all streams take turns anyway.
+  static func letTakeTurns(_ stream: Int32, in session: OpaquePointer?) {
+    // `nghttp2_extpri`: less urgent than the default, and incremental.
+    var priority: (UInt32, Int32) = (4, 1)
+    _ = withUnsafeBytes(of: &priority) { Optionals.shared.setPriority?(session, stream, $0.baseAddress, 1) }
+  }
+
   private struct Optionals: Sendable {
     typealias SetContinuations = @convention(c) @Sendable (OpaquePointer?, Int) -> Void
     typealias SetResets = @convention(c) @Sendable (OpaquePointer?, UInt64, UInt64) -> Void
+    typealias SetPriority = @convention(c) @Sendable (OpaquePointer?, Int32, UnsafeRawPointer?, Int32) -> Int32
     static let shared = Optionals()
+    let setPriority: SetPriority?
     let setContinuations: SetContinuations?
     let setResets: SetResets?
 
     private init() {
+      setPriority = dlsym(nil, "nghttp2_session_change_extpri_stream_priority").map { unsafeBitCast($0, to: SetPriority.self) }
       setContinuations = dlsym(nil, "nghttp2_option_set_max_continuations").map {
         unsafeBitCast($0, to: SetContinuations.self)
       }

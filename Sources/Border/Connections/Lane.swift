@@ -26,7 +26,7 @@ final class Lane: WireOwner, HTTP2Events {
     session = HTTP2Session(role, limits: BorderLimits.http2, allowsExtendedConnect: false)
     session.withholdsConnectionWindow = true
     session.events = self
-    wire.owner = self
+    (wire.owner, wire.backlog) = (self, SendBacklog())
     wire.flush()
   }
 
@@ -48,7 +48,7 @@ final class Lane: WireOwner, HTTP2Events {
 
   func tick() {
     let silence: Duration = loop.now - heardAt
-    if silence > BorderLimits.laneSilence { return wire.close("no answer") }
+    if silence > SilentLine.pauseMax { return wire.close("no answer") }
     guard isDialler, silence > BorderLimits.keepAlive, !hasPinged else { return }
     hasPinged = true
     session.ping(0)
@@ -59,6 +59,14 @@ final class Lane: WireOwner, HTTP2Events {
   func drain() {
     session.shutDown()
     wire.flush()
+  }
+
+  /// Its link has ended. Streams that may carry calls wait for the line, as TCP would; the others try another way.
+  func outliveLink() {
+    for case let end as StreamEnd in session.owners where !end.hasReceived { end.giveUp() }
+    guard streamCount > 0 else { return wire.close("its link has ended") }
+    wire.outlastPause()
+    drain()
   }
 
   // MARK: The wire
@@ -72,8 +80,8 @@ final class Lane: WireOwner, HTTP2Events {
     wire.flush()
   }
 
-  func wireHasRoom(in output: inout [UInt8]) {
-    session.send(into: &output, upTo: BorderLimits.readBytes)
+  func wireHasRoom(in output: inout [UInt8], for count: Int) {
+    session.send(into: &output, upTo: count)
     if output.isEmpty, session.isFinished { wire.close("the connection has ended") }
   }
 

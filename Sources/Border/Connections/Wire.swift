@@ -7,7 +7,7 @@ protocol WireOwner: AnyObject {
   func wireOpened()
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>)
   /// Asked after `Wire.flush`, once all earlier bytes are written.
-  func wireHasRoom(in output: inout [UInt8])
+  func wireHasRoom(in output: inout [UInt8], for count: Int)
   /// Told once, at the end of a turn.
   func wireClosed(_ reason: String)
 }
@@ -21,6 +21,8 @@ final class Wire: EventHandler, TurnHandler {
   let session: TLSSession?
   /// While set, bytes stay in the socket.
   var isPaused: Bool = false { didSet { if !isPaused { flush() } } }
+
+  var backlog: SendBacklog = .unlimited
 
   private let loop: EventLoop
   private let descriptor: Int32
@@ -43,13 +45,13 @@ final class Wire: EventHandler, TurnHandler {
     session = try tls.map { try TLSSession($0, descriptor: number) }
     descriptor = socket.release()
     (self.loop, self.preface, phase) = (loop, preface ?? [], preface == nil ? .handshake : .connecting)
-    if var milliseconds = stall.map({ Int32($0.inMilliseconds) }) {
-      _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, &milliseconds, socklen_t(MemoryLayout<Int32>.size))
-    }
+    if let stall { SilentLine.end(descriptor, after: stall) }
     registration = try loop.register(descriptor, self)
   }
 
   deinit { if phase != .closed { Glibc.close(descriptor) } }
+
+  func outlastPause() { if phase != .closed { SilentLine.outlastPause(descriptor) } }
 
   var isClosed: Bool { phase == .closed }
   var unwritten: Int { output.count - written }
@@ -89,7 +91,7 @@ final class Wire: EventHandler, TurnHandler {
     if phase == .connecting, readiness.contains(.writable) { endConnecting() }
     if phase == .handshake { shakeHands() }
     read()
-    if unwritten > 0 { flush() }
+    if unwritten > 0 || backlog.isWaiting { flush() }
   }
 
   func turnEnded() {
@@ -145,12 +147,15 @@ final class Wire: EventHandler, TurnHandler {
   private func write() {
     while phase == .open {
       if unwritten == 0 {
+        let room: Int = backlog.room(in: descriptor)
+        guard room > 0 else { return }
         // The owner may call `send` meanwhile.
         var more: [UInt8] = []
         swap(&more, &output)
         more.removeAll(keepingCapacity: more.capacity <= BorderLimits.readBytes)
         written = 0
-        owner?.wireHasRoom(in: &more)
+        owner?.wireHasRoom(in: &more, for: min(room, BorderLimits.readBytes))
+        backlog.wrote(more.count)
         output = output.isEmpty ? more : output + more
         guard phase == .open, !output.isEmpty else { return isFinishing ? close("the connection has ended") : () }
       }

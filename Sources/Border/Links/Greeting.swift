@@ -45,7 +45,7 @@ final class Greeting: WireOwner {
     if wire.owner !== self, !frames.rest.isEmpty { frames.rest.withUnsafeBufferPointer { wire.owner?.wireReceived($0) } }
   }
 
-  func wireHasRoom(in output: inout [UInt8]) {}
+  func wireHasRoom(in output: inout [UInt8], for count: Int) {}
 
   func wireClosed(_ reason: String) { failed(reason) }
 }

@@ -10,6 +10,8 @@ final class PeerSite {
   var peer: BorderPlan.Peer
   var enrolment: BorderObservation.Enrolment?
   private(set) var links: [SiteLink] = []
+  /// Those whose lanes still have streams.
+  private var endedLinks: [SiteLink] = []
   private(set) var isRemoved: Bool = false
   private var diallers: [BorderAddress: BorderDialler] = [:]
   private var dialFailures: [BorderAddress: (reason: String, isRefused: Bool)] = [:]
@@ -26,8 +28,11 @@ final class PeerSite {
   private var streamsMax: Int { isGuest ? BorderLimits.guestStreamsMax : BorderLimits.streamsMax }
   var hasRoomForLink: Bool { links.count < (isGuest ? BorderLimits.guestLinksMax : BorderLimits.linksMax) }
 
+  var streamCount: Int { (links + endedLinks).reduce(0) { $0 + $1.streamCount } }
+
   func tick() {
-    for link in links { link.tick() }
+    endedLinks.removeAll(where: \.lanes.isEmpty)
+    for link in links + endedLinks { link.tick() }
     guard !driver.isLeaving else { return }
     let named: [BorderAddress] = links.filter { !$0.channel.isPeerLeaving }.flatMap { $0.channel.news?.addresses ?? [] }
     diallers = diallers.filter { peer.record.addresses.contains($0.key) }
@@ -40,6 +45,7 @@ final class PeerSite {
   func remove() {
     (isRemoved, diallers) = (true, [:])
     for link in links { link.leave(removingPeer: true) }
+    for link in endedLinks { link.closeLanes() }
   }
 
   // MARK: Links
@@ -53,6 +59,11 @@ final class PeerSite {
 
   func ended(_ link: SiteLink, because reason: String) {
     links.removeAll { $0 === link }
+    endedLinks.append(link)
+    if link.channel.isRemoved { for link in endedLinks { link.closeLanes() } }
+    if endedLinks.count > (isGuest ? BorderLimits.guestLinksMax : BorderLimits.endedLinksMax) {
+      endedLinks.removeFirst().closeLanes()
+    }
     lastEnd = (reason, link.channel.isRemoved)
     if link.channel.news != nil {
       let (now, age): (UInt64, Duration) = (driver.surroundings.wallMilliseconds(), driver.loop.now - link.channel.heardAt)
@@ -86,7 +97,9 @@ final class PeerSite {
       return client.refuse(.notExported)
     }
     guard !driver.isClosed else { return client.refuse(.noWay) }
-    guard links.lazy.flatMap(\.lanes).filter({ $0.session.role == .server }).reduce(0, { $0 + $1.streamCount }) <= streamsMax
+    guard
+      (links + endedLinks).lazy.flatMap(\.lanes).filter({ $0.session.role == .server }).reduce(0, { $0 + $1.streamCount })
+        <= streamsMax
     else {
       overflowedAt = driver.loop.now
       return client.refuse(.tooManyStreams)

@@ -4,7 +4,8 @@ import Primitives
 import Sites
 import SnapshotModel
 
-/// The connections between this border and one of another site: one for news, and lanes in both directions. They end together.
+/// The connections between this border and one of another site: one for news, and lanes in both directions. Lanes with open
+/// streams outlive it.
 final class SiteLink: WireOwner {
   let id: UInt64
   private(set) var channel: AdvertisementChannel
@@ -66,12 +67,14 @@ final class SiteLink: WireOwner {
     channel.leave(removingPeer: removingPeer)
     wire.flush()
     guard removingPeer else { return }
-    for lane in lanes { lane.wire.close("removed") }
+    closeLanes()
     loop.schedule(after: SiteLimits.pingInterval) { [wire] in wire.close("removed") }
   }
 
+  func closeLanes() { for lane in lanes { lane.wire.close("its link has ended") } }
+
   func tick() {
-    if channel.isSilent(at: loop.now) { return wire.close("no answer") }
+    if !isClosed, channel.isSilent(at: loop.now) { return wire.close("no answer") }
     for lane in lanes { lane.tick() }
     wire.flush()
   }
@@ -88,10 +91,12 @@ final class SiteLink: WireOwner {
     wire.flush()
   }
 
-  func wireHasRoom(in output: inout [UInt8]) { channel.send(into: &output, at: loop.now) }
+  func wireHasRoom(in output: inout [UInt8], for count: Int) { channel.send(into: &output, at: loop.now) }
 
   func wireClosed(_ reason: String) {
     site.ended(self, because: reason)
-    loop.schedule(after: BorderLimits.resetDelay) { [self] in for lane in lanes { lane.wire.close(reason) } }
+    loop.schedule(after: BorderLimits.resetDelay) { [self] in
+      if channel.isRemoved || site.isRemoved { closeLanes() } else { for lane in lanes { lane.outliveLink() } }
+    }
   }
 }

@@ -36,7 +36,7 @@ final class SocketEnd: RelayEnd, WireOwner {
 
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) { if peer?.send(bytes) == false { wire.isPaused = true } }
 
-  func wireHasRoom(in output: inout [UInt8]) { peer?.resume() }
+  func wireHasRoom(in output: inout [UInt8], for count: Int) { peer?.resume() }
 
   func wireClosed(_ reason: String) {
     peer.take()?.finish()

@@ -9,6 +9,8 @@ final class StreamEnd: RelayEnd {
   private var stream: HTTP2Stream?
   /// Bytes that keep the stream's window closed until the peer has room again.
   private var unconsumed: Int = 0
+  /// Until then its TLS handshake is not over, so no call has used it.
+  private(set) var hasReceived: Bool = false
 
   init(_ stream: HTTP2Stream, on lane: Lane) {
     (self.stream, self.lane) = (stream, lane)
@@ -68,7 +70,7 @@ final class StreamEnd: RelayEnd {
 
   func received(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard let peer else { return abort() }
-    unconsumed += bytes.count
+    (unconsumed, hasReceived) = (unconsumed + bytes.count, true)
     if peer.send(bytes) { resume() }
   }
 
@@ -76,6 +78,11 @@ final class StreamEnd: RelayEnd {
     guard let peer else { return abort() }
     peer.finish()
     finish()
+  }
+
+  func giveUp() {
+    if let stream { lane.session.reset(stream, .cancel) }
+    lost()
   }
 
   func lost() {

@@ -13,6 +13,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   private var owner: (any HTTP2CarrierOwner)?
   private var registration: Registration?
   private var output = OutputBuffer()
+  private var backlog: SendBacklog
   private var canRead = true
   private var peerClosed = false
   private var isTurnAsked = false
@@ -20,7 +21,10 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   /// Bytes were handed to the kernel at this moment for the last time.
   private(set) var lastWrite = Instant.zero
 
-  init(_ stream: consuming ByteStream, _ session: HTTP2Session, for owner: any HTTP2CarrierOwner, worker: Worker) {
+  /// - Parameter isMesh: the calls of many clients share the connection.
+  init(_ stream: consuming ByteStream, _ session: HTTP2Session, for owner: any HTTP2CarrierOwner, isMesh: Bool, worker: Worker)
+  {
+    backlog = isMesh ? SendBacklog() : .unlimited
     self.stream = stream
     self.session = session
     self.owner = owner
@@ -43,7 +47,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
 
   func ready(_ readiness: Readiness) {
     if !readiness.isDisjoint(with: [.peerClosed, .hangup, .error]) { peerClosed = true }
-    if readiness.contains(.writable), !output.isEmpty { write() }
+    if readiness.contains(.writable), !output.isEmpty || backlog.isWaiting { write() }
     if readiness.contains(.readable) {
       canRead = true
       read()
@@ -116,8 +120,12 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
         guard session.wantsWrite else { break }
         guard writes < ProxyLimits.writesPerTurn else { return flush() }
         writes += 1
-        session.send(into: &output.bytes, upTo: ProxyLimits.framesPerWrite)
+        let room = backlog.room(in: stream.descriptor)
+        guard room > 0 else { return }
+        if session.limits.limitsFlight { session.advance(to: worker.loop.now) }
+        session.send(into: &output.bytes, upTo: min(room, ProxyLimits.framesPerWrite))
         if isClosed { return }
+        backlog.wrote(output.pending)
         if output.isEmpty { break }
       }
       let before = output.pending

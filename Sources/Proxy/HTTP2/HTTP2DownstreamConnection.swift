@@ -26,7 +26,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     manager = worker.state.manager(of: caller)
     let options = worker.state.requestOptions(at: caller.port, by: manager)
     var limits: HTTP2Limits = manager.http2Limits(isMesh: caller.port.isMeshInbound)
-    if caller.peer?.isForeign == true { limits.streamWindow = ProxyLimits.streamWindowOfSite }
+    if caller.peer?.isForeign == true { (limits.streamWindow, limits.limitsFlight) = (ProxyLimits.streamWindowOfSite, true) }
     session = HTTP2Session(.server, limits: limits, options: options, pool: worker.http2Memory)
     idleSince = worker.loop.now
   }
@@ -34,7 +34,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   /// Takes over a connection on which the client speaks HTTP/2; `received` are its first bytes, the preface included.
   func open(_ stream: consuming ByteStream, received: UnsafeBufferPointer<UInt8>) {
     session.events = self
-    let carrier = HTTP2Carrier(stream, session, for: self, worker: worker)
+    let carrier = HTTP2Carrier(stream, session, for: self, isMesh: caller.port.isMeshInbound, worker: worker)
     self.carrier = carrier
     do throws(SystemError) {
       try carrier.open()

@@ -20,7 +20,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var asksForTunnel = false
   /// It has that answer: from now on the client waits for the peer only after it has sent something.
   private(set) var isEstablishedTunnel = false
-  private var wroteAt = Instant.zero
 
   /// The session asked to stop writing until it says `canWrite`.
   private var isFull = false
@@ -102,14 +101,11 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
     if let stream, !session.write(stream, body) { isFull = true }
-    if isEstablishedTunnel {
-      wroteAt = connection.worker.loop.now
-      connection.tunnelWrote()
-    }
+    if isEstablishedTunnel { connection.tunnelWrote() }
   }
 
-  /// Whether it is a tunnel that has sent nothing since the peer was last heard.
-  func isIdleTunnel(peerHeardAt: Instant) -> Bool { isEstablishedTunnel && wroteAt < peerHeardAt }
+  /// It has no response yet, and is a tunnel or an idempotent request without a body.
+  var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToIdempotentHead == true }
 
   func end(trailers: HeaderBlock?) {
     requestIsWhole = true
@@ -141,7 +137,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     if asksForTunnel {
       asksForTunnel = false
       isEstablishedTunnel = true
-      wroteAt = .zero
       connection.tunnelEstablished()
     }
     observer.upstreamResponded(&stream.response)
@@ -237,13 +232,14 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     fail(failure)
   }
 
-  /// Fails as if the connection had ended, which stays for its idle tunnels.
+  /// Fails as if the connection had ended, which stays for its other streams.
   func abandon(_ end: HTTP2UpstreamConnection.End) {
     guard let stream, !hasEnded else { return }
     session.reset(stream, .cancel)
     var failure = UpstreamFailure(end.reason)
     failure.isStale = end.lastReceived < openedAt
-    failure.isSilent = end.isSilent
+    failure.isBetweenSites = connection.route != nil
+    failure.isSilent = end.isSilent && !failure.isBetweenSites
     fail(failure)
   }
 

@@ -80,7 +80,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.security == .mesh
     var limits: HTTP2Limits = isMesh ? .mesh : HTTP2Limits()
-    if route != nil { limits.streamWindow = ProxyLimits.streamWindowOfSite }
+    if route != nil { (limits.streamWindow, limits.limitsFlight) = (ProxyLimits.streamWindowOfSite, true) }
     session = HTTP2Session(.client, limits: limits, pool: worker.http2Memory)
     openedAt = worker.loop.now
     lastReceived = openedAt
@@ -156,7 +156,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// Applications may take frequent pings for an attack (gRPC, `too_many_pings`); nodes do not.
   private var silenceMax: Duration { isMesh ? ProxyLimits.silenceOfNode : ProxyLimits.silenceBeforePing }
   private var pingTime: Duration {
-    route != nil ? ProxyLimits.pingTimeOfSite : isMesh ? ProxyLimits.pingTimeOfNode : ProxyLimits.pingTime
+    route != nil && !isRetired ? ProxyLimits.pingTimeOfSite : isMesh ? ProxyLimits.pingTimeOfNode : ProxyLimits.pingTime
   }
 
   func streamReleased(_ request: HTTP2Upstream) {
@@ -240,7 +240,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     if let registration { worker.loop.deregister(registration) }
     registration = nil
     session.events = self
-    let carrier = HTTP2Carrier(stream.handOver(), session, for: self, worker: worker)
+    let carrier = HTTP2Carrier(stream.handOver(), session, for: self, isMesh: isMesh, worker: worker)
     do throws(SystemError) {
       try carrier.open()
     } catch {
@@ -316,11 +316,24 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     session.ping(0)
   }
 
-  /// Fails all that waits for the peer. Tunnels to another node stay, as plain TCP connections would. To another site only idle
-  /// ones do, as the kernel watches no more than the way to the border.
+  /// The ways to its site have changed. If its own falls silent, the requests that can be sent again take another. It hears of no
+  /// later change, such as that of the next border which finds the same line silent.
+  func leaveOldWay() {
+    let now = worker.loop.now
+    let isSilent = pingDeadline != .distantFuture && silence(now) >= ProxyLimits.silenceOfNode
+    retire()
+    guard phase == .ready, active > 0 else { return }
+    guard !isSilent else { return missedPing() }
+    let rest = max(ProxyLimits.pingTimeOfNode - silence(now), ProxyLimits.pingTimeOfNode - ProxyLimits.silenceOfNode)
+    ask(now, within: rest)
+    schedule(rest)
+  }
+
+  /// Fails what waits for the peer. Tunnels to another node stay, as plain TCP connections would. To another site, where lines pause
+  /// for longer, so does all else that cannot be sent again; the borders end that if the line stays silent.
   private func missedPing() {
     let requests = session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) }
-    let awaiting = requests.filter { route == nil ? !$0.isEstablishedTunnel : !$0.isIdleTunnel(peerHeardAt: lastReceived) }
+    let awaiting = requests.filter { route == nil ? !$0.isEstablishedTunnel : $0.canBeSentAgain }
     guard isMesh, terms.keepAlive == nil, awaiting.count < requests.count else { return lose(.reset, isSilent: true) }
     isUnresponsive = true
     pingDeadline = .distantFuture

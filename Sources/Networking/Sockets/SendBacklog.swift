@@ -1,0 +1,62 @@
+import Glibc
+
+/// Keeps the unsent bytes of a TCP socket near what its line carries in 20 ms. What waits in the kernel cannot be overtaken, so a
+/// connection with many streams has to keep its bulk data back.
+public struct SendBacklog: Sendable {
+  private static let bytes: ClosedRange<Int> = (4 << 10)...(512 << 10)
+  private static let fillsPerSecond: UInt64 = 50
+  /// Of `tcpi_notsent_bytes` and `tcpi_delivery_rate` in `struct tcp_info`, which the C library does not declare.
+  private static let unsentOffset: Int = 144
+  private static let rateOffset: Int = 160
+
+  /// Bytes that may be written before the kernel is asked again.
+  private var credit: Int = 16 << 10
+  private var lowWater: Int32 = 0
+  /// The socket will become writable, and the writer has to go on then.
+  public private(set) var isWaiting: Bool = false
+
+  public init() {}
+
+  public static var unlimited: SendBacklog {
+    var backlog = SendBacklog()
+    backlog.credit = .max
+    return backlog
+  }
+
+  /// The bytes to write now; 0 until the socket is writable again.
+  @inline(__always) public mutating func room(in descriptor: Int32) -> Int {
+    if credit <= 0 { ask(descriptor) }
+    return credit
+  }
+
+  @inline(__always) public mutating func wrote(_ count: Int) { credit &-= count }
+
+  @inline(never) private mutating func ask(_ descriptor: Int32) {
+    (credit, isWaiting) = (0, false)
+    guard let (unsent, rate) = Self.measure(descriptor) else { return credit = .max }
+    let target = min(max(Int(clamping: rate / Self.fillsPerSecond), Self.bytes.lowerBound), Self.bytes.upperBound)
+    credit = target
+    let isFull = unsent >= target / 2
+    if isFull || lowWater != 0, lowWater != target {
+      lowWater = Int32(target)
+      _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, &lowWater, socklen_t(MemoryLayout<Int32>.size))
+    }
+    guard isFull else { return }
+    // Only a socket that has been found full says when it has room.
+    var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+    if poll(&entry, 1, 0) == 0 { (credit, isWaiting) = (0, true) }
+  }
+
+  /// Nil for a socket that is not TCP's.
+  private static func measure(_ descriptor: Int32) -> (unsent: Int, bytesPerSecond: UInt64)? {
+    withUnsafeTemporaryAllocation(byteCount: rateOffset + 8, alignment: 8) { info in
+      var length = socklen_t(info.count)
+      guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, info.baseAddress, &length) == 0, length == info.count else {
+        return nil
+      }
+      return (
+        Int(info.load(fromByteOffset: unsentOffset, as: UInt32.self)), info.load(fromByteOffset: rateOffset, as: UInt64.self)
+      )
+    }
+  }
+}

@@ -1,0 +1,24 @@
+import Glibc
+
+/// Says how long a TCP connection waits for a peer that acknowledges nothing.
+public enum SilentLine {
+  /// Beyond the retransmission that follows a cut of a minute.
+  public static let pauseMax: Duration = .seconds(150)
+  /// The longest pause between retransmissions, and so the longest stall after a cut.
+  private static let retransmissionMax: Duration = .seconds(3)
+  /// `TCP_RTO_MAX_MS`, since Linux 6.15.
+  private static let retransmissionOption: Int32 = 44
+
+  /// It takes the place of the numbers of probes and retransmissions.
+  public static func end(_ descriptor: Int32, after silence: Duration) { set(TCP_USER_TIMEOUT, to: silence, on: descriptor) }
+
+  public static func outlastPause(_ descriptor: Int32) {
+    end(descriptor, after: pauseMax)
+    set(retransmissionOption, to: retransmissionMax, on: descriptor)
+  }
+
+  private static func set(_ option: Int32, to time: Duration, on descriptor: Int32) {
+    var value = Int32(clamping: time.components.seconds * 1000 + time.components.attoseconds / 1_000_000_000_000_000)
+    _ = setsockopt(descriptor, Int32(IPPROTO_TCP), option, &value, socklen_t(MemoryLayout<Int32>.size))
+  }
+}
