@@ -146,6 +146,10 @@ extension Problem.Code {
         advice:
           "`sudo mesh-node check` names the program. Stop it and start the unit. To keep it, run `mesh-node detach UNIT`.",
         remedy: "stop that program and start the unit, or detach the unit")
+    case .attachedContainer:
+      Entry(
+        .error, "An attached container or one of its ports is not captured, or the host of its label is not exposed.",
+        advice: "Follow the message. `journalctl -u 'mesh-container@*'` has the details.")
     case .replacedProcess:
       Entry(
         .warning, "A process from before a reload has connections, and does not learn of changed policies.",

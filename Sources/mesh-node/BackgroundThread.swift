@@ -23,6 +23,11 @@ final class BackgroundThread: Sendable {
     thread = Mutex(code == 0 ? created : nil)
   }
 
+  /// Its stack is freed when the body returns.
+  func detach() {
+    if let running = thread.withLock({ $0.take() }) { pthread_detach(running) }
+  }
+
   /// Waits until the body has returned.
   func join() {
     let ending = thread.withLock { thread in

@@ -44,7 +44,7 @@ import Testing
 
   @Test func `a service has the ports that Compose declares, and a one-off container has none`() throws {
     let exposed = #""Config": {"ExposedPorts": {"6379": {}, "8000-8001/tcp": {}, "9/udp": {}, "5-1": {}}}"#
-    var (project, labels) = (ComposeProject(), [ComposeLabel.service: "My_API", "version": "9.3 beta"])
+    var (project, labels) = (ComposeProject(portsMax: 64), [ComposeLabel.service: "My_API", "version": "9.3 beta"])
     project.furtherPorts = ["My_API": [8000, 9000]]
     #expect(
       project.arguments(for: try container(exposed, labels: labels)) == [
@@ -81,5 +81,28 @@ import Testing
   @Test func `the alias of a link is no name`() throws {
     let text = #"{"Id": "0a", "Names": ["/web/db", "/postgres"], "Labels": null}"#
     #expect(try JSONDecoder().decode(EngineContainer.Summary.self, from: Data(text.utf8)).name == "postgres")
+  }
+
+  @Test func `podman's spec gives the ports that its API gives later`() throws {
+    let text = """
+      {"name": "x", "labels": {"a": "b"}, "netns": {"nsmode": "pod"}, "expose": {"90": "udp,tcp", "91": "udp"}, "portmappings": [
+        {"host_ip": "", "container_port": 65535, "host_port": 7000, "range": 2, "protocol": "tcp"},
+        {"container_port": 53, "host_port": 53, "protocol": "udp"}, {"host_ip": "127.0.0.1", "container_port": 81, "host_port": 8098}]}
+      """
+    let container = try JSONDecoder().decode(PodmanSpec.self, from: Data(text.utf8)).container(starting: 7)
+    #expect(container.ports == [81, 65535, 90] && container.published == [7000: 65535])
+    #expect(container.condition == .starting && ComposeProject(portsMax: 64).reasonToSkip(container) != nil)
+  }
+
+  @Test func `a task of Nomad keeps its label from one allocation to the next`() {
+    var variables = [
+      "NOMAD_JOB_ID": "shop/periodic-17", "NOMAD_JOB_PARENT_ID": "shop", "NOMAD_GROUP_NAME": "api", "NOMAD_TASK_NAME": "api",
+    ]
+    #expect(NomadTask.adding(to: [:]) { variables[$0] }.isEmpty)
+    let own = ["com.hashicorp.nomad.alloc_id": "1"]
+    #expect(NomadTask.adding(to: own) { variables[$0] }[NomadTask.label] == "default/shop/api/api")
+    #expect(NomadTask.serviceName(of: "default/shop/api/api") == "shop-api")
+    variables["NOMAD_TASK_NAME"] = nil
+    #expect(NomadTask.adding(to: own) { variables[$0] } == own)
   }
 }

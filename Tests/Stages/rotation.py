@@ -26,6 +26,7 @@ GROUPS: tuple[Group, ...] = (
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),
     Group("clients", ("clients", "shared_limit"), ("--large=500000000", "--calls=1000"), lanes=2, modules=("grpc", "websockets"),
           tools=("unpacked-nginx", "wrk")),
+    Group("engines", ("engines",)),
     Group("envoy-policies", ("xds_authorization",)),
     Group("front-door", ("front_door", "moving_address_figures", "login_life", "egress", "guarded_servers"), ("--trials=1", "--seed=1"),
           tools=("unpacked-nginx", "unpacked-apache", "unpacked-caddy", "tomcat10-instance-create")),

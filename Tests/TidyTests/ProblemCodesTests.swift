@@ -28,11 +28,13 @@ import Testing
     let ring = try String(contentsOf: SourceTree.root.appending(path: "Tests/RealProcesses/harness/faults.py"), encoding: .utf8)
     // Every start and stop has the first two, and only another version reports the third.
     let shown = Problem.Code.allCases.filter { $0.entry.severity > .info && ![.starting, .stopping, .other].contains($0) }
-    // It needs a host with systemd.
-    let onHosts = try String(
-      contentsOf: SourceTree.root.appending(path: "Tests/RealProcesses/rings/test_stateful.py"), encoding: .utf8)
-    #expect(onHosts.contains("\"\(Problem.Code.strangerOnPort.rawValue)\" in problems("))
-    #expect(shown.filter { !ring.contains("@fault(\"\($0.rawValue)\"") } == [.strangerOnPort])
+    // These need a host with systemd.
+    let onHosts = [Problem.Code.strangerOnPort: "stateful", .attachedContainer: "engines"]
+    for (code, name) in onHosts {
+      let file = SourceTree.root.appending(path: "Tests/RealProcesses/rings/test_\(name).py")
+      #expect(try String(contentsOf: file, encoding: .utf8).contains("\"\(code.rawValue)\" in problems("))
+    }
+    #expect(Set(shown.filter { !ring.contains("@fault(\"\($0.rawValue)\"") }) == Set(onHosts.keys))
     #expect(ring.split(separator: "\n").count { $0.hasPrefix("@fault(") } >= 40)
   }
 }

@@ -64,6 +64,7 @@ public enum AdminAPI {
   public static let register = Route<WorkloadRequest, JSONLines<WorkloadEventLine>>("POST", "/v1/workloads", .register)
   public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .register)
   public static let updateWorkload: Route<WorkloadRequest, Reply> = Route("POST", "/v1/workloads/update", .administer)
+  public static let reportAttachment: Route<AttachmentReport, Reply> = Route("POST", "/v1/workloads/report", .administer)
   public static let detach: Route<[String: String], Reply> = Route("POST", "/v1/workloads/detach", .administer)
   public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .register)
   public static let gateways = Route<NoBody, [GatewayInfo]>("GET", "/v1/gateways", .read)

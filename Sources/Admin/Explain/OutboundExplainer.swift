@@ -79,6 +79,12 @@ struct OutboundExplainer {
     if called.address.isEmpty {
       explanation.add(address: "\(host) resolves to \((addresses ?? []).map(\.description).joined(separator: ", "))")
     }
+    if let container = IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container,
+      container.asksEngine(about: host, by: snapshot.workloads[sender.workload].service)
+    {
+      let meaning = container.isOfProject ? "the caller's own service" : "the caller itself, or a container outside the mesh"
+      explanation.add(address: "Docker answers instead if it knows \(host) as \(meaning); then explain that address")
+    }
     target.passedTo = .ip(address, port: called.port)
     return explanation
   }

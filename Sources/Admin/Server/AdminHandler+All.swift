@@ -2,6 +2,7 @@ import Glibc
 import HTTPCodec
 import HTTPServer
 import MeshActors
+import Networking
 
 extension AdminHandler {
   /// One handler for each route of `AdminAPI`.
@@ -70,6 +71,10 @@ extension AdminHandler {
     AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).withdraw($1) },
     AdminHandler(AdminAPI.updateWorkload) {
       try await WorkloadRegistrar(node: $0.node, grantee: nil).update($1, from: $0.exchange.peer)
+    },
+    AdminHandler(AdminAPI.reportAttachment) { call, report in
+      call.node.state.attachments.take(report, at: EventLoop.monotonicNow())
+      return ["message": "noted"]
     },
     AdminHandler(AdminAPI.detach) { try await WorkloadRegistrar(node: $0.node, grantee: nil).detach($1) },
     AdminHandler(AdminAPI.gateways) { GatewayDirectory(node: $0.node).list() },

@@ -71,6 +71,7 @@ public final class NodeServices: Sendable {
 /// The caches and sessions that the admin API keeps between requests.
 public struct AdminState: Sendable {
   public let dashboard: Dashboard
+  public let attachments: AttachmentReports = AttachmentReports()
   let overview: OverviewCache
   let gatewayConditions = GatewayConditions()
   let registrations = RegistrationRate()

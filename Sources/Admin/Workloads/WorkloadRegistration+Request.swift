@@ -7,7 +7,9 @@ import Primitives
 import SnapshotModel
 
 extension WorkloadRequest {
-  public var workloadName: String { name ?? "\(service)-\(version)" }
+  public static let portsMax: Int = RegistryLimits.portsMax
+
+  public var workloadName: String { name ?? "\(service)-" + String(version.lowercased().map { "._".contains($0) ? "-" : $0 }) }
   public var ports: [UInt16] { (port == 0 ? [] : [port]) + (otherPorts ?? [:]).values.sorted() }
 
   /// Throws the mistakes for which any node would refuse it.

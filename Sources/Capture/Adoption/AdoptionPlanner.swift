@@ -98,6 +98,11 @@ public struct AdoptionPlanner {
       return
         "\(ports.isEmpty ? "makes calls" : "listens on \(Self.list(ports))") outside any service; start it with mesh-node run or exec"
     }
+    if let selector = program.selector,
+      let first = survey.programs.first(where: { $0.selector == selector && isConsidered($0) }), first.id != program.id
+    {
+      return "has the same label as \(first.id), and is attached with it"
+    }
     if let other = substitute(for: program) { return "\(other.id) stands for it" }
     if isNamed(program) { return nil }
     if software.belongsToHost, program.kind != .container {
@@ -224,7 +229,8 @@ public struct AdoptionPlanner {
     let software = KnownSoftware(program)
     let found = ports(of: program)
     let ports = found.offered.map { AdoptionPlan.Port(number: $0, protocol: software.protocolName(of: $0) ?? "auto") }
-    var arguments = ["attach"] + (program.kind == .container ? ["--container"] : []) + [program.attachName]
+    let named = (program.kind == .container ? ["--container"] : []) + [program.attachName]
+    var arguments = ["attach"] + (program.selector?.arguments ?? named)
     arguments += ["--service", name, "--service-account", name]
     for port in ports {
       // A further port without a name speaks what the first speaks.
@@ -298,7 +304,9 @@ extension HostSurvey.Program {
   fileprivate var attachName: String { kind == .service ? String(id.dropLast(".service".count)) : id }
   fileprivate var defaultName: String { KnownSoftware(self).name(isPackaged: !isLocal && kind != .container) }
 
-  fileprivate func isCalled(_ word: String) -> Bool { word == id || word == attachName || word == project }
+  fileprivate func isCalled(_ word: String) -> Bool {
+    word == id || word == attachName || word == project || selector != nil && word == alias
+  }
 
   /// Also the instances of a template.
   fileprivate func starts(_ other: HostSurvey.Program) -> Bool {

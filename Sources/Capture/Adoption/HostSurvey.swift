@@ -13,6 +13,8 @@ public struct HostSurvey: Sendable {
     public var alias: String?
     /// The Compose project of a container.
     public var project: String?
+    /// Selects a container of Nomad, or a pod, together with its replicas and successors.
+    public var selector: ContainerSelector?
     /// The service that a socket or timer starts.
     public var starts: String?
     /// Its unit file is the operator's, not a package's.

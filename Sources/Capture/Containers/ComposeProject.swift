@@ -8,20 +8,21 @@ public enum ComposeLabel {
   static let oneOff: String = "com.docker.compose.oneoff"
   static let version: String = "mesh-node.io/version"
   /// Between commas, each as `--port` takes it. They replace the ports that the engine knows.
-  static let ports: String = "mesh-node.io/ports"
+  public static let ports: String = "mesh-node.io/ports"
+  /// Host names between commas, for `mesh-node expose`.
+  public static let expose: String = "mesh-node.io/expose"
 }
 
 /// Makes workloads of a Compose project's containers. The project is a namespace, and each service has its own account.
 public struct ComposeProject: Sendable {
   /// As many as a workload can have.
-  public static let portsMax: Int = 64
-
+  public let portsMax: Int
   /// Services that stay outside the mesh.
   public var except: Set<String> = []
   /// By service, ports besides those that its containers declare.
   public var furtherPorts: [String: Set<UInt16>] = [:]
 
-  public init() {}
+  public init(portsMax: Int) { self.portsMax = portsMax }
 
   public static func service(of container: EngineContainer) -> String { container.labels[ComposeLabel.service] ?? "" }
 
@@ -30,19 +31,26 @@ public struct ComposeProject: Sendable {
     if except.contains(Self.service(of: container)) { return "is named by --except" }
     if container.networkMode == "host" { return "shares the host's network" }
     if container.networkMode == "none" { return "has no network" }
-    return container.networkMode.hasPrefix("container:")
+    return container.isGuestInNetwork
       ? "shares another container's network, and is one workload with it" : nil
   }
 
   /// The values of `--port`. A container of `docker compose run` has the service's identity, and gets none of its calls.
   public func ports(of container: EngineContainer) -> [String] {
     guard container.labels[ComposeLabel.oneOff] != "True" else { return [] }
-    if let written = container.labels[ComposeLabel.ports] { return written.split { $0 == "," || $0 == " " }.map(String.init) }
+    if let written = container.labels[ComposeLabel.ports] { return Self.items(written) }
     let service = Self.service(of: container)
     let further = (furtherPorts[service] ?? []).subtracting(container.ports).sorted()
     // A wide range of exposed ports must not push out those that are in use.
-    let numbers = container.ports.prefix(max(0, Self.portsMax - further.count)) + further.prefix(Self.portsMax)
+    let numbers = container.ports.prefix(max(0, portsMax - further.count)) + further.prefix(portsMax)
     return numbers.map { "\(Self.name(ofPort: $0, of: service))=\($0)" }
+  }
+
+  private static func items(_ label: String) -> [String] { label.split { $0 == "," || $0.isWhitespace }.map(String.init) }
+
+  /// The host names under which the gateways are to serve it.
+  public static func exposedHosts(of container: EngineContainer) -> [String] {
+    container.labels[ComposeLabel.oneOff] == "True" ? [] : items(container.labels[ComposeLabel.expose] ?? "").sorted()
   }
 
   /// It says the protocol, where that is known.

@@ -109,6 +109,7 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
     case .name(let name), .project(let name): return ServiceName.made(of: name)
     case .labels(let labels):
       let label = labels.first { $0.key == ComposeLabel.service } ?? labels[0]
+      if label.key == NomadTask.label { return NomadTask.serviceName(of: label.value) }
       return ServiceName.made(of: label.value.isEmpty ? label.key : label.value)
     }
   }

@@ -9,10 +9,8 @@ public struct DockerDaemonFile: Sendable {
   private var settings: [String: JSONValue]
 
   public init(_ bytes: [UInt8]) throws(CaptureError) {
-    guard !bytes.starts(with: [0xFF, 0xFE]), !bytes.starts(with: [0xFE, 0xFF]) else {
-      throw CaptureError("\(Self.path) is in UTF-16; save it as UTF-8")
-    }
-    let text = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? Array(bytes.dropFirst(3)) : bytes
+    let text: [UInt8]
+    do { text = try SavedText.utf8(bytes) } catch { throw CaptureError("\(Self.path) is \(error)") }
     let value: JSONValue
     do { value = try text.allSatisfy { $0 <= 0x20 } ? .object([:]) : JSONValue(parsing: text, limits: Self.limits) } catch {
       throw CaptureError("\(Self.path) is \(error)")

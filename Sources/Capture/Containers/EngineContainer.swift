@@ -1,7 +1,7 @@
 import Glibc
 
 /// A container as Docker's Engine API describes it.
-public struct EngineContainer: Sendable {
+public struct EngineContainer: Sendable, Codable {
   /// An entry of `GET /containers/json`.
   public struct Summary: Decodable {
     private enum CodingKeys: String, CodingKey { case id = "Id", names = "Names", labels = "Labels" }
@@ -48,13 +48,14 @@ public struct EngineContainer: Sendable {
   }
 
   /// What the engine knows that keeps requests from a running container.
-  public enum Condition: String, Sendable { case starting, unhealthy, paused }
+  public enum Condition: String, Sendable, Codable { case starting, unhealthy, paused }
 
   /// The fields of `Config`, `HostConfig` and `NetworkSettings`. Ports have keys like `80/tcp`.
   public struct Settings: Decodable {
     private enum CodingKeys: String, CodingKey {
       case exposed = "ExposedPorts", bindings = "PortBindings", actual = "Ports", labels = "Labels", healthCheck = "Healthcheck"
-      case networkMode = "NetworkMode", runtime = "Runtime", stopSignal = "StopSignal"
+      case networkMode = "NetworkMode", runtime = "Runtime", stopSignal = "StopSignal", environment = "Env", hostname =
+        "Hostname"
     }
 
     fileprivate let healthCheck: HealthCheck?
@@ -62,10 +63,19 @@ public struct EngineContainer: Sendable {
     let networkMode: String?
     let runtime: String?
     let stopSignal: String?
+    let hostname: String?
+    let environment: [String]?
     let exposed: [String: [String: String]?]?
     let bindings: [String: [[String: String]]?]?
     /// While it runs, with the host ports that the engine has chosen.
     let actual: [String: [[String: String]]?]?
+  }
+
+  /// A port of the container that the host passes on to it.
+  struct Binding {
+    let address: String
+    let outer: UInt16?
+    let inner: UInt16
   }
 
   public let name: String
@@ -84,24 +94,37 @@ public struct EngineContainer: Sendable {
   /// The container's port, by the host's. Ports that only one address of the host has are left out.
   public let published: [UInt16: UInt16]
 
-  public init(name: String, labels: [String: String] = [:], _ details: Details) {
+  init(
+    name: String, labels: [String: String], process: pid_t?, condition: Condition?, networkMode: String, bindings: [Binding],
+    exposed: [UInt16], runtime: String? = nil, stopSignal: String? = nil
+  ) {
+    let bound = Set(bindings.map(\.inner))
     var published: [UInt16: UInt16] = [:]
-    var bound: Set<UInt16> = []
-    for (key, bindings) in [details.hostConfig?.bindings, details.network?.actual].compactMap(\.self).joined() {
-      guard let port = Self.tcpPorts(key).first, let bindings, !bindings.isEmpty else { continue }
-      bound.insert(port)
-      for binding in bindings where ["", "0.0.0.0", "::"].contains(binding["HostIp"] ?? "") {
-        if let outer = binding["HostPort"].flatMap({ UInt16($0) }), outer != 0 { published[outer] = port }
+    for binding in bindings where ["", "0.0.0.0", "::"].contains(binding.address) {
+      if let outer = binding.outer, outer != 0 { published[outer] = binding.inner }
+    }
+    (self.name, self.labels, self.process, self.condition) = (name, labels, process, condition)
+    (self.networkMode, self.runtime, self.stopSignal, self.published) = (networkMode, runtime, stopSignal, published)
+    ports = bound.sorted() + Set(exposed).subtracting(bound).sorted()
+  }
+
+  public init(name: String, labels: [String: String] = [:], _ details: Details) {
+    var bindings: [Binding] = []
+    for (key, list) in [details.hostConfig?.bindings, details.network?.actual].compactMap(\.self).joined() {
+      guard let port = Self.tcpPorts(key).first else { continue }
+      bindings += (list ?? []).map {
+        Binding(address: $0["HostIp"] ?? "", outer: $0["HostPort"].flatMap { UInt16($0) }, inner: port)
       }
     }
-    self.name = name
-    self.labels = labels
-    self.published = published
-    process = details.state.process > 0 ? details.state.process : nil
-    ports = bound.sorted() + Set((details.config?.exposed ?? [:]).keys.flatMap(Self.tcpPorts)).subtracting(bound).sorted()
-    condition = details.state.isPaused == true ? .paused : details.state.health?.status.flatMap(Condition.init)
-    (networkMode, runtime) = (details.hostConfig?.networkMode ?? "", details.hostConfig?.runtime)
-    stopSignal = details.config?.stopSignal
+    let completed = NomadTask.adding(to: PodmanPod.adding(to: labels, of: name, hostname: details.config?.hostname)) { name in
+      details.config?.environment?.last { $0.hasPrefix("\(name)=") }.map { String($0.dropFirst(name.count + 1)) }
+    }
+    self.init(
+      name: name, labels: completed, process: details.state.process > 0 ? details.state.process : nil,
+      condition: details.state.isPaused == true ? .paused : details.state.health?.status.flatMap(Condition.init),
+      networkMode: details.hostConfig?.networkMode ?? "", bindings: bindings,
+      exposed: (details.config?.exposed ?? [:]).keys.flatMap(Self.tcpPorts), runtime: details.hostConfig?.runtime,
+      stopSignal: details.config?.stopSignal)
   }
 
   /// From Docker's files, for a container whose process waits to be started. Meanwhile the engine answers no question about it.
@@ -130,7 +153,19 @@ public struct EngineContainer: Sendable {
     return [own, SIGTERM, SIGKILL].contains(signal)
   }
 
+  /// It has joined the network of another container.
+  public var isGuestInNetwork: Bool { networkMode.hasPrefix("container:") }
+
   public var project: String? { labels[ComposeLabel.project] }
 
   public var network: NetworkNamespace? { process.flatMap(NetworkNamespace.init) }
+}
+
+extension [EngineContainer] {
+  /// The running ones that become workloads: of those that share a network, its owner or else the first.
+  public var oneForEachNetwork: [EngineContainer] {
+    var seen: Set<NetworkNamespace> = []
+    return sorted { ($0.isGuestInNetwork ? 1 : 0, $0.name) < ($1.isGuestInNetwork ? 1 : 0, $1.name) }
+      .filter { $0.network.map { seen.insert($0).inserted } == true }
+  }
 }

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 
 /// The network namespace of a process.
-public struct NetworkNamespace: Sendable {
+public struct NetworkNamespace: Sendable, Hashable {
   private static let ownPath = "/proc/thread-self/ns/net"
 
   private let path: String
@@ -14,6 +14,9 @@ public struct NetworkNamespace: Sendable {
     guard let status = SystemFile.status(path) else { return nil }
     inode = status.st_ino
   }
+
+  public static func == (a: Self, b: Self) -> Bool { a.inode == b.inode }
+  public func hash(into hasher: inout Hasher) { hasher.combine(inode) }
 
   public var isOwn: Bool { SystemFile.status(Self.ownPath)?.st_ino == inode }
 

@@ -15,5 +15,10 @@ public struct ContainerInterfaces: Sendable, Hashable {
 
   public func isOnLink(_ address: IPAddress) -> Bool { addresses.contains { $0.contains(address.bytes) } }
 
+  /// Whether the engine's answer for a name may count before the mesh's.
+  public func asksEngine(about name: String, by service: String?) -> Bool {
+    !name.contains(".") && (!isOfProject || name == service)
+  }
+
   func hasRoute(to address: IPAddress) -> Bool { hasDefaultRoute || isOnLink(address) }
 }

@@ -49,6 +49,7 @@ extension NodeRuntime {
       },
       ReplacedProcessWatch(replaced: snapshots.replaced),
       StoppedUnitWatch(snapshots: snapshots),
+      AttachmentProblems(reports: adminState.attachments),
       BackgroundJob(.accepting) { await self.followGrant() },
       BackgroundJob(.accepting) { if let token = self.options.siteToken { await self.joinSite(by: token) } },
       BackgroundJob(.accepting) { await self.lastKnown.run() },

@@ -20,8 +20,8 @@ struct EngineNames {
     about question: DNSQuestion, by asking: WorkloadFacts, in network: PrivateNetwork?, _ worker: Worker,
     askedOf server: () -> SocketAddress?
   ) {
-    guard let network, let container = network.container, !question.name.contains("."),
-      !container.isOfProject || question.name == asking.service, let server = server(), server.ip?.isLoopback == true,
+    guard let network, let container = network.container, container.asksEngine(about: question.name, by: asking.service),
+      let server = server(), server.ip?.isLoopback == true,
       server.port == NameForwarder.port
     else { return nil }
     (self.network, self.server, self.worker) = (network, server, worker)

@@ -21,10 +21,7 @@ struct HostSurveyor {
     var survey = HostSurvey(
       hostname: HostFile.text("/proc/sys/kernel/hostname") ?? "", node: client.node, nodeAddress: nodeAddress)
     survey.ownAddresses = Set(ClusterFile.addressesOfThisHost().compactMap { IPAddress($0) })
-    let range = HostFile.text("/proc/sys/net/ipv4/ip_local_port_range")?.split(whereSeparator: \.isWhitespace) ?? []
-    if range.count == 2, let low = UInt16(range[0]), let high = UInt16(range[1]), low <= high {
-      survey.ephemeralPorts = low...high
-    }
+    survey.ephemeralPorts = EphemeralPorts.range
     try addMesh(to: &survey)
     let allowed = try client.floatingAddresses()
     survey.floatingAddresses = try floatingAddresses().filter {
@@ -145,16 +142,31 @@ struct HostSurveyor {
     }
     defer { if let started { _ = try? Systemctl.run("stop", started) } }
     guard engine.hasSocket else { return [] }
-    let attached = AttachedContainers.all.compactMap { try? ContainerPlan($0) }
+    let attached = AttachedContainers.all.compactMap { try? ContainerPlan($0) }.filter { $0.engine.isPodman == engine.isPodman }
+    let all = try engine.containers { _, _ in true }
+    let captured = Set(all.filter { container in attached.contains { $0.selects(container) } }.compactMap(\.network))
     var networks: [UInt64: String] = [:]
-    return try engine.containers { _, _ in true }.sorted { $0.name < $1.name }.compactMap { container in
+    return all.sorted { ($0.isGuestInNetwork ? 1 : 0, $0.name) < ($1.isGuestInNetwork ? 1 : 0, $1.name) }.compactMap {
+      container in
       guard let process = container.process else { return nil }
       var program = Program(.container, container.name)
       program.alias = container.labels[ComposeLabel.service]
       program.project = program.alias == nil ? nil : container.project
       program.publishedPorts = Set(container.published.values)
-      program.isAttached = attached.contains { $0.selects(container) }
+      program.isAttached = container.network.map(captured.contains) == true
       program.obstacle = ContainerPlan.obstacle(container)
+      if let task = container.labels[NomadTask.label] {
+        (program.alias, program.selector) = (
+          NomadTask.serviceName(of: task), try? ContainerSelector(label: "\(NomadTask.label)=\(task)")
+        )
+        if program.selector == nil {
+          program.obstacle = "is a task of Nomad whose name no selector can have; attach it by a label"
+        }
+      } else if NomadTask.isOfNomad(container.labels) {
+        program.obstacle = "only holds the network of a Nomad allocation"
+      } else if let pod = container.labels[PodmanPod.label] {
+        (program.alias, program.selector) = (pod, try? ContainerSelector(label: "\(PodmanPod.label)=\(pod)"))
+      }
       guard program.obstacle == nil, let network = ProcessSockets.inode(ofLink: "/proc/\(process)/ns/net", kind: "net") else {
         return program
       }

@@ -3,6 +3,7 @@ import CLinux
 import Glibc
 import Networking
 import Nodes
+import Primitives
 
 /// A container, or any other process with a network namespace of its own.
 final class Container {
@@ -50,21 +51,12 @@ final class Container {
   }
 
   private static var addressesWithSubnets: [String] {
-    var first: UnsafeMutablePointer<ifaddrs>?
-    guard getifaddrs(&first) == 0, let first else { return [] }
-    defer { freeifaddrs(first) }
-    func bytes(_ address: UnsafeMutablePointer<sockaddr>?, _ family: Int32) -> [UInt8] {
-      guard let raw = address.map(UnsafeRawPointer.init), family == AF_INET || family == AF_INET6 else { return [] }
-      return family == AF_INET
-        ? withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in.self).sin_addr) { Array($0) }
-        : withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in6.self).sin6_addr) { Array($0) }
-    }
-    return sequence(first: first, next: { $0.pointee.ifa_next }).compactMap { entry in
-      let family = Int32(entry.pointee.ifa_addr?.pointee.sa_family ?? 0)
-      guard let address = IPAddress(bytes: bytes(entry.pointee.ifa_addr, family)), !address.isLoopback,
-        !"\(address)".hasPrefix("fe80:")
-      else { return nil }
-      return "\(address)/\(bytes(entry.pointee.ifa_netmask, family).map(\.nonzeroBitCount).reduce(0, +))"
+    let blocks = ((try? RouteSocket().interfaces()) ?? []).flatMap(\.addresses).map(\.block)
+    return blocks.compactMap { block in
+      guard let address = IPAddress(bytes: block.address), !address.isLoopback, !"\(address)".hasPrefix("fe80:") else {
+        return nil
+      }
+      return "\(address)/\(block.bits)"
     }
   }
 

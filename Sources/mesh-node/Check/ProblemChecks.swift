@@ -17,14 +17,20 @@ enum ProblemChecks {
   /// Only what makes calls fail at this node fails the check. Ports and guards have checks of their own.
   static func ofNode(_ status: NodeStatus) -> [CheckResult] {
     let results = problems(of: status).filter { ![.openGuard, .missingPrivileges].contains($0.code) }.map { problem in
-      let fails = problem.severity >= .error && problem.scope == .node && problem.code != .portInUse
-      return CheckResult(
-        area: area(of: problem.code), outcome: fails ? .error : .warning, finding: problem.text,
-        consequence: problem.code == .strangerOnPort ? strangers(at: status) : nil, remedy: problem.remedy
-      ).coded(problem.code)
+      var line = result(problem)
+      if problem.code == .strangerOnPort { line.consequence = strangers(at: status) }
+      return line
     }
     guard status.members.alive > 1, !results.contains(where: { $0.area == .clock }) else { return results }
     return results + [.ok(.clock, "the clocks of the linked nodes agree with this one")]
+  }
+
+  static func result(_ problem: Problem) -> CheckResult {
+    let fails = problem.severity >= .error && problem.scope == .node && problem.code != .portInUse
+    return CheckResult(
+      area: area(of: problem.code), outcome: fails ? .error : .warning, finding: problem.text, remedy: problem.remedy
+    )
+    .coded(problem.code)
   }
 
   /// Adds what `top` shows and `results` lack, as warnings: a script that checks this host must not fail for another.
@@ -54,6 +60,6 @@ enum ProblemChecks {
   }
 
   private static func area(of code: Problem.Code) -> CheckResult.Area {
-    code == .clockSkew ? .clock : code == .gossipFailure ? .peers : .node
+    code == .clockSkew ? .clock : code == .gossipFailure ? .peers : code == .attachedContainer ? .ports : .node
   }
 }

@@ -50,8 +50,8 @@ extension Command {
       let client = try AdminClient(arguments)
       do {
         let ofNode =
-          try NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client) + ContainerChecks.all(client)
-        return results + HardeningChecks.added(to: ofNode, client)
+          try NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client)
+        return results + HardeningChecks.added(to: ContainerChecks.added(to: ofNode, client), client)
       } catch let failure as CommandFailure {
         let finding = String(failure.message.prefix { $0 != "\n" })
         if client.isForbidden {

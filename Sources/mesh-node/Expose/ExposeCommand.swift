@@ -30,6 +30,7 @@ extension Command {
       .value("https-port", "PORT", "the gateway's port for HTTPS (default: 443)"),
       .value("address", "IP", "an address that the Gateway asks for; repeatable"),
       .flag("dry-run", "only print the objects"),
+      .flag("no-wait", "write the objects, and neither wait for the certificates nor retry a failed order"),
       .value("timeout", "TIME", "stop waiting after this time (default: 3m); the order continues"), namespaceOption,
     ]
   ) { arguments in try await ExposeCommand(arguments).run() }
@@ -105,6 +106,11 @@ private struct ExposeCommand {
     }
     var report = try await write(wanted, orElse: "nothing was changed")
     if format == .table { for line in reportLines(report, dryRun: false, waited: true) { Terminal.line(line) } }
+    guard !arguments.flag("no-wait") else {
+      answer.report = report
+      try show(answer, as: format) { _ in [] }
+      return .done
+    }
     (answer.report, answer.certificates) = (report, try await awaitCertificates(until: deadline))
     let isIssued = answer.certificates.allSatisfy(\.ready)
     if isIssued {
@@ -209,7 +215,7 @@ private struct ExposeCommand {
     (exposure.plainPort, exposure.securePort) = ports
     exposure.isIstio = isIstio
     exposure.addresses = arguments.allValues("address")
-    let failed = try reports().filter { !$0.ready && $0.failures > 0 }
+    let failed = try reports().filter { !$0.ready && $0.failures > 0 && !arguments.flag("no-wait") }
     var attempts: [String: Int64] = [:]
     for report in failed { for name in report.names { attempts[name] = report.nextAttempt ?? 0 } }
     return Wanted(exposure: exposure, issuer: new?.document, attempts: attempts)

@@ -17,7 +17,12 @@ func fuzzHostFiles(_ bytes: [UInt8]) {
   if let file = try? DockerDaemonFile(bytes), file.text.utf8.count < 1 << 20 {
     promise((try? DockerDaemonFile(Array(file.text.utf8)))?.text == file.text, "Docker's settings are kept")
   }
+  if let spec = try? JSONDecoder().decode(PodmanSpec.self, from: Data(bytes)) {
+    promise(!spec.container(starting: 1).ports.contains(0), "no port is 0")
+  }
   if let details = try? JSONDecoder().decode(EngineContainer.Details.self, from: Data(bytes)) {
-    promise(ComposeProject().ports(of: EngineContainer(name: "a", details)).count <= 64, "a workload has at most 64 ports")
+    promise(
+      ComposeProject(portsMax: 64).ports(of: EngineContainer(name: "a", details)).count <= 64, "a workload has at most 64 ports"
+    )
   }
 }

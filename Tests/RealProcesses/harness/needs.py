@@ -23,7 +23,7 @@ import kubernetes_tools
 import namespaces
 import pytest
 import shop
-from paths import ROOT
+from paths import RETRY, ROOT
 
 CONFORMANCE = pathlib.Path(os.environ.get("MESH_CONFORMANCE") or ROOT.parent / "shared/conformance").resolve()
 NO_CONFORMANCE = "no conformance data: set MESH_CONFORMANCE to its folder"
@@ -72,6 +72,16 @@ def wasm_compiler() -> str:
 def kubernetes_clients() -> None:
     with namespaces.machine_network():
         kubernetes_tools.install()
+
+
+def conda_programs(*names: str) -> pathlib.Path:
+    """The folder with these programs of conda-forge."""
+    place = ROOT / ".build/tools/conda" / "-".join(names)
+    if not all((place / "bin" / name).exists() for name in names):
+        skip_if(None if shutil.which("micromamba") else "this machine has no micromamba")
+        with namespaces.machine_network():
+            subprocess.run([RETRY, "micromamba", "create", "-q", "-y", "-p", place, "-c", "conda-forge", *names], check=True)
+    return place / "bin"
 
 
 def earlier_program(source: str, present: str) -> str:

@@ -43,7 +43,7 @@ extension AttachedContainers {
     guard plan.guardRules == nil || !containers.isEmpty || plan.arguments.contains(where: { $0.hasPrefix("--port=") }) else {
       throw UsageError("there is no such container yet; say which ports --fail-closed is to guard: --port PORT")
     }
-    try refuseSecondAttachment(of: containers)
+    try refuseSecondAttachment(of: containers, among: plan.engine)
     if case .project = selector, !joins, !Self.all.contains(self) { try refuseSharing(plan, containers) }
     try Systemctl.requirePackaged(unit)
     let arguments = ["--engine-socket=\(plan.engine.socketPath)"] + plan.arguments
@@ -51,13 +51,15 @@ extension AttachedContainers {
     try Systemctl.run("enable", unit)
     try Systemctl.run("restart", unit)
     if plan.guardRules == nil { ContainerGuard.lift(selector) }
-    let running = containers.filter { $0.process != nil }
+    let running = containers.oneForEachNetwork
     try await waitUntilRegistered(running, plan)
     let state =
       running.isEmpty
       ? "\(containers.isEmpty ? "there is none yet" : "none runs"); capture begins when one starts"
       : "captured: \(running.map(\.name).sorted().joined(separator: ", "))"
-    var warnings: [String] = []
+    var warnings = running.filter { $0.isGuestInNetwork && !NomadTask.isOfNomad($0.labels) }.map {
+      "\($0.name) shares the network of others, whose ports are open while it is stopped; mesh-node adopt names the owner to attach instead"
+    }
     if case .project(let project) = plan.workloads {
       // The mesh's name would hide the engine's.
       for name in project.except.sorted().map(ServiceName.made) {
@@ -69,10 +71,12 @@ extension AttachedContainers {
 
   private static func warningOfUDP(_ container: EngineContainer, _ plan: ContainerPlan) -> String? {
     let sockets = ProcessSockets.tables("udp", of: "\(container.process ?? 0)").filter { $0.local.ip?.isLoopback == false }
-    let ports = Set(sockets.filter { $0.state == .unconnected }.compactMap(\.local.port).filter { $0 < 32_768 }).sorted()
+    let ports = Set(sockets.filter { $0.state == .unconnected }.compactMap(\.local.port)).filter {
+      !EphemeralPorts.ofContainers.contains($0)
+    }.sorted()
     guard !ports.isEmpty, let request = try? plan.request(for: container), !request.ports.isEmpty else { return nil }
     return "UDP port \(ports.map { "\($0)" }.joined(separator: ", ")) is not reached by the name \(request.service) any more; "
-      + "call \(container.name), or leave it outside the mesh"
+      + "call \(container.name == request.service ? "its address" : container.name), or leave it outside the mesh"
   }
 
   private func describe(_ plan: ContainerPlan, _ containers: [EngineContainer]) -> [String] {
@@ -87,15 +91,20 @@ extension AttachedContainers {
         project.reasonToSkip(container).map { "\(ComposeProject.service(of: container)) is not attached: it \($0)" }
           ?? (try? plan.request(for: container)).map(words)
       }
-      let hasRuntime = (try? plan.engine.defaultRuntime()) == DockerDaemonFile.runtime || plan.engine.socketUnit != nil
+      let hasRuntime =
+        plan.engine.isPodman ? PodmanHook.isInstalled : (try? plan.engine.defaultRuntime()) == DockerDaemonFile.runtime
       return ["\(selector) is attached by \(unit)"] + Set(services).sorted().map { "  \(Terminal.clean($0))" }
         + (hasRuntime ? [] : ["to capture new containers before their first call: mesh-node container-runtime install"])
     }
   }
 
-  private func refuseSecondAttachment(of containers: [EngineContainer]) throws {
+  private func refuseSecondAttachment(of containers: [EngineContainer], among engine: ContainerEngine) throws {
     for other in Self.all where other != self {
-      guard let plan = try? ContainerPlan(other), let taken = containers.first(where: plan.selects) else { continue }
+      guard let plan = try? ContainerPlan(other), plan.engine.isPodman == engine.isPodman else { continue }
+      let networks = Set(((try? engine.containers(other.selector)) ?? []).filter(plan.selects).compactMap(\.network))
+      guard let taken = containers.first(where: { plan.selects($0) || $0.network.map(networks.contains) == true }) else {
+        continue
+      }
       throw CommandFailure("\(taken.name) is attached already; detach it first: mesh-node detach \(other.selector.option)")
     }
   }

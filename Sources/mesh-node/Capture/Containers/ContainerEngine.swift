@@ -15,6 +15,8 @@ struct ContainerEngine {
 
   let socketPath: String
 
+  var isPodman: Bool { socketPath.contains("podman") }
+
   /// podman has no daemon.
   var socketUnit: String? { socketPath == Self.podman.socketPath ? "podman.socket" : nil }
 
@@ -32,11 +34,14 @@ struct ContainerEngine {
       throw failure("it has no /containers/json")
     }
     return try summaries.compactMap { summary in
-      guard let name = summary.name, isWanted(name, summary.labels ?? [:]) else { return nil }
+      let labels = summary.labels ?? [:]
+      guard let name = summary.name,
+        isWanted(name, labels) || NomadTask.isOfNomad(labels) || PodmanPod.mayHoldNetwork(named: name)
+      else { return nil }
       guard summary.id.allSatisfy(\.isHexDigit) else { throw failure("the id of \(name) is not hexadecimal") }
       // It may have been removed meanwhile.
-      return try get("/containers/\(summary.id)/json").map { EngineContainer(name: name, labels: summary.labels ?? [:], $0) }
-    }
+      return try get("/containers/\(summary.id)/json").map { EngineContainer(name: name, labels: labels, $0) }
+    }.filter { isWanted($0.name, $0.labels) }
   }
 
   /// Has a line for each change of a container that concerns its workload. HTTP/1.0 spares the reader chunks.

@@ -1,13 +1,19 @@
+import Admin
 import Capture
 import FoundationEssentials
 import Glibc
 import Networking
+import Problems
 
 /// Keeps one `mesh-node attach --pid` running for each selected container, and tells it what the engine knows.
 final class ContainerFollower {
   private struct Followed {
     var container: EngineContainer
     var since: UInt64 = UInt64(max(0, Date().timeIntervalSince1970) * 1000)
+    /// It began to run while the follower did, and no runtime has asked.
+    var isUnheld: Bool = false
+    var lastCaptured: ContinuousClock.Instant = .now
+    var openPorts: Problem?
     var child: ChildProcess?
     var nextAttempt: ContinuousClock.Instant = .now
     var link: FollowerSocket?
@@ -23,6 +29,10 @@ final class ContainerFollower {
   private static let stopTimeout: Duration = .seconds(300)
   /// A node that has crashed is back sooner, and connections wait for it.
   private static let nodeGracePeriod: Duration = .seconds(10)
+  /// A container is captured sooner, also on a busy host.
+  private static let captureGracePeriod: Duration = .seconds(10)
+  /// Each look reads the kernel's whole table of connections.
+  private static let portsInterval: Duration = .seconds(30)
 
   private let plan: ContainerPlan
   private let watch: EngineWatch
@@ -33,6 +43,10 @@ final class ContainerFollower {
   private var unread: [FollowerSocket] = []
   private var nodeLastSeen: ContinuousClock.Instant = .now
   private var reported: [String] = []
+  private var hasListed: Bool = false
+  private let exposure: LabelExposure = LabelExposure()
+  private var nextReport: ContinuousClock.Instant = .now
+  private var nextLookAtPorts: ContinuousClock.Instant = .now
 
   init(_ plan: ContainerPlan) throws {
     self.plan = plan
@@ -52,10 +66,14 @@ final class ContainerFollower {
       while let (connection, process) = listener.accept() { admit(connection, of: process) }
       readRuntimes()
       releaseWithoutNode()
-      report([news.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile))
+      let reasons = [news.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile)
+      let unexposed = exposure.reconcile(followed.values.filter(\.report.isRegistered).map(\.container), plan)
+      log(reasons + unexposed.map(\.text))
+      if .now >= nextReport { tellNode(besides: unexposed) }
       let sockets = unread + followed.values.flatMap { [$0.link, $0.waiting] }.compactMap(\.self)
       Signals.wait(on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: Self.tick)
     }
+    tellNode([])
     for child in followed.values.compactMap(\.child) { child.signal(SIGTERM) }
     while followed.values.contains(where: { $0.child != nil }) {
       Signals.wait(on: [], timeout: Self.tick)
@@ -67,15 +85,18 @@ final class ContainerFollower {
 
   private func reapChildren() {
     for (process, old) in followed where old.child?.poll() != nil {
-      followed[process] = Followed(container: old.container, since: old.since, nextAttempt: .now + Self.tick)
+      followed[process] = Followed(
+        container: old.container, since: old.since, isUnheld: old.isUnheld, lastCaptured: old.lastCaptured,
+        nextAttempt: .now + Self.tick)
     }
   }
 
   private func take(_ news: EngineWatch.News) {
     for container in news.containers ?? [] {
       guard let process = container.process else { continue }
-      followed[process, default: Followed(container: container)].container = container
+      followed[process, default: Followed(container: container, isUnheld: hasListed)].container = container
     }
+    if news.containers != nil { hasListed = true }
     for (process, one) in followed {
       if news.signals.contains(where: { $0.stops(one.container, knownSince: one.since) }) {
         followed[process]?.stoppingUntil = .now + Self.stopTimeout
@@ -96,10 +117,10 @@ final class ContainerFollower {
       switch runtime.receive(FollowerSocket.Step.self) {
       case nil: return !runtime.hasEnded
       case .start(let process, let directory):
-        guard let container = ContainerEngine.container(starting: process, in: directory), plan.selects(container) else {
-          break
+        if let container = ContainerEngine.container(starting: process, in: directory) {
+          hold(container, runtime, inPodman: false)
         }
-        followed[process, default: Followed(container: container)].waiting = runtime
+      case .startInPodman(let container): hold(container, runtime, inPodman: true)
       case .signal(let process, let number):
         guard let one = followed[process], one.link != nil, one.container.isStopped(by: number) else { break }
         followed[process]?.stoppingUntil = .now + Self.stopTimeout
@@ -107,6 +128,12 @@ final class ContainerFollower {
       }
       return false
     }
+  }
+
+  private func hold(_ container: EngineContainer, _ runtime: FollowerSocket, inPodman: Bool) {
+    guard let process = container.process, plan.engine.isPodman == inPodman, plan.selects(container) else { return }
+    followed[process, default: Followed(container: container)].waiting = runtime
+    followed[process]?.isUnheld = false
   }
 
   /// As for a unit, traffic bypasses the mesh while the node is stopped, unless `--fail-closed` forbids that.
@@ -124,10 +151,15 @@ final class ContainerFollower {
     _ = one.waiting?.receive(FollowerSocket.Step.self)
     if one.link?.hasEnded == true { one.link = nil }
     let isStopping = one.stoppingUntil.map { .now < $0 } ?? false
+    if one.report.isRegistered || isStopping { one.lastCaptured = .now }
     if (isStopping ? one.report.isWithdrawn : one.report.isRegistered) || one.waiting?.hasEnded == true { one.waiting = nil }
     let order = plan.order(for: one.container, isStopping: isStopping)
     if let link = one.link, exchange(&one.told, with: order) != order { link.send(order) }
     guard one.child == nil, .now >= one.nextAttempt else { return nil }
+    if isCapturedWithAnother(one.container) {
+      (one.waiting, one.lastCaptured) = (nil, .now)
+      return nil
+    }
     if let obstacle = plan.obstacle(one.container) {
       one.waiting = nil
       return obstacle
@@ -140,6 +172,14 @@ final class ContainerFollower {
     return nil
   }
 
+  private func isCapturedWithAnother(_ container: EngineContainer) -> Bool {
+    guard container.isGuestInNetwork, let network = container.network else { return false }
+    return followed.values.contains {
+      $0.container.process != container.process && ($0.child != nil || !$0.container.isGuestInNetwork)
+        && $0.container.network == network
+    }
+  }
+
   private func start(_ process: pid_t, _ container: EngineContainer) throws -> ChildProcess {
     var environment = currentEnvironment()
     (environment["NOTIFY_SOCKET"], environment[FollowerSocket.variable]) = (nil, path)
@@ -148,7 +188,31 @@ final class ContainerFollower {
       diesWithParent: true)
   }
 
-  private func report(_ problems: [String]) {
+  private func tellNode(besides others: [Problem]) {
+    let words = ContainerProblems(plan: plan)
+    if .now >= nextLookAtPorts {
+      nextLookAtPorts = .now + Self.portsInterval
+      for (process, one) in followed where !plan.order(for: one.container, isStopping: false).discoversPorts {
+        followed[process]?.openPorts = (try? plan.request(for: one.container)).flatMap {
+          words.openPorts(of: one.container, captured: $0.ports)
+        }
+      }
+    }
+    let all = followed.values.sorted { $0.container.name < $1.container.name }
+    let found = all.compactMap {
+      .now > $0.lastCaptured + Self.captureGracePeriod ? words.uncaptured($0.container) : $0.openPorts
+    }
+    let late = words.late(all.map(\.container)) { $0.process.flatMap { followed[$0]?.isUnheld } == true }
+    tellNode(found + others + [late].compactMap(\.self))
+  }
+
+  private func tellNode(_ problems: [Problem]) {
+    nextReport = .now + AttachmentReport.interval
+    let report = AttachmentReport(unit: AttachedContainers(plan.selector).unit, problems: problems)
+    _ = try? plan.client.call(AdminAPI.reportAttachment, report, timeout: Self.tick)
+  }
+
+  private func log(_ problems: [String]) {
     for problem in problems where !reported.contains(problem) { Terminal.errorLine(Terminal.clean(problem)) }
     reported = problems
   }

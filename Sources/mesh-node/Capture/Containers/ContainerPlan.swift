@@ -93,6 +93,11 @@ struct ContainerPlan {
     return projects.first
   }
 
+  /// The options that name the cluster file and the node.
+  var place: [String] { shared.filter { $0.hasPrefix("--config=") || $0.hasPrefix("--node=") } }
+
+  var isOfProject: Bool { if case .project = workloads { true } else { false } }
+
   func selects(_ container: EngineContainer) -> Bool {
     guard selector.matches(name: container.name, labels: container.labels),
       (onlyProject ?? container.project) == container.project
@@ -144,7 +149,6 @@ struct ContainerPlan {
   func order(for container: EngineContainer, isStopping: Bool) -> FollowerSocket.Order {
     let condition = container.condition
     let isOverruled = ignoresEngineHealth && (condition == .starting || condition == .unhealthy)
-    let isOfProject = if case .project = workloads { true } else { false }
     return FollowerSocket.Order(
       isOfProject: isOfProject, discoversPorts: isOfProject && ComposeProject.discoversPorts(of: container),
       notReady: isOverruled ? nil : condition.map { "the container engine says that it is \($0.rawValue)" },

@@ -8,18 +8,20 @@ import Primitives
 struct ContainerRuntime {
   /// Not a file of the package: containers that were made with it need it after the package is removed.
   static let scriptPath: String = "/usr/local/sbin/mesh-runc"
-  /// At boot the node may still be starting. After this, the container starts outside the mesh.
-  private static let captureTimeout: Duration = .seconds(15)
   private static let reloadTimeout: Duration = .seconds(30)
 
   private let engine: ContainerEngine = .docker
+
+  static var hasEngine: Bool {
+    Systemctl.isRunning && (try? Systemctl.property("ActiveState", of: "docker.service")) == "active"
+  }
 
   private static func script(_ program: String) -> String {
     """
     #!/bin/sh
     # Written by `mesh-node container-runtime install`. Containers with the runtime "mesh" cannot start without this file.
-    program='\(program.replacing("'", with: #"'\''"#))'
-    hold() { [ ! -x "$program" ] || timeout \(captureTimeout.components.seconds + 5) "$program" container-runtime hold "${log%/*}" "$@" </dev/null >/dev/null 2>&1; }
+    program=\(program)
+    hold() { [ ! -x "$program" ] || timeout \(ContainerHold.secondsMax) "$program" container-runtime hold "${log%/*}" "$@" </dev/null >/dev/null 2>&1; }
     log= third= second= last=
     for word; do
       [ "$last" != --log ] || log=$word
@@ -40,10 +42,8 @@ struct ContainerRuntime {
       "\(Self.scriptPath): a script that lets the mesh capture a container, and then runs runc",
       "\(DockerDaemonFile.path): the runtime \"mesh\", as the default", "systemctl reload docker, which restarts no container",
     ]
-    guard !isDryRun else { return ["this would write and run:"] + lines.map { "  \($0)" } }
-    guard let path = realpath("/proc/self/exe", nil) else { throw CommandFailure("/proc/self/exe: \(errorText(errno))") }
-    defer { free(path) }
-    try replaceFile(Self.scriptPath, with: Array(Self.script(String(cString: path)).utf8), mode: 0o755)
+    guard !isDryRun else { return ["for Docker, this would write and run:"] + lines.map { "  \($0)" } }
+    try replaceFile(Self.scriptPath, with: Array(Self.script(ContainerHold.quotedProgram()).utf8), mode: 0o755)
     try await replace(before, with: file) { $0 == DockerDaemonFile.runtime }
     return lines + ["containers get it when they are made; for those that exist: docker compose up -d --force-recreate"]
   }
@@ -60,13 +60,10 @@ struct ContainerRuntime {
       users.isEmpty
       ? "\(Self.scriptPath) \(isDryRun ? "would be" : "is") removed"
       : "\(Self.scriptPath) stays for \(users.joined(separator: ", ")); run this again when they have been made anew"
-    return ["new containers \(isDryRun ? "would get" : "get") runc", rest]
+    return ["new containers of Docker \(isDryRun ? "would get" : "get") runc", rest]
   }
 
   private func daemonFile() throws -> (file: DockerDaemonFile, bytes: [UInt8]) {
-    guard Systemctl.isRunning, try Systemctl.property("ActiveState", of: "docker.service") == "active" else {
-      throw CommandFailure("docker.service does not run here; the runtime is for Docker under systemd")
-    }
     let bytes =
       access(DockerDaemonFile.path, F_OK) == 0 ? try readFile(DockerDaemonFile.path, bytesMax: 1 << 20) : Array("{}\n".utf8)
     return (try DockerDaemonFile(bytes), bytes)
@@ -86,37 +83,5 @@ struct ContainerRuntime {
     }
     try replaceFile(DockerDaemonFile.path, with: before, mode: mode)
     throw CommandFailure("Docker has not taken the change, so \(DockerDaemonFile.path) is as before; see: journalctl -u docker")
-  }
-
-  /// Returns when every follower has captured or withdrawn the container, or does not want to.
-  ///
-  /// - Parameters:
-  ///   - bundle: the folder that containerd has made for runc.
-  ///   - signal: nil before its start.
-  static func hold(bundle: String, signal: Int32?) throws {
-    let followers = fileNames(in: FollowerSocket.directory).compactMap {
-      FollowerSocket(connectingTo: "\(FollowerSocket.directory)/\($0)")
-    }
-    guard !followers.isEmpty else { return }
-    guard let process = HostFile.text("\(bundle)/init.pid").flatMap({ pid_t($0) }) else {
-      throw CommandFailure("\(bundle) is no bundle of a container of Docker")
-    }
-    let step: FollowerSocket.Step =
-      try signal.map { .signal(process: process, number: $0) }
-      ?? .start(process: process, directory: engineDirectory(of: bundle))
-    for follower in followers { follower.send(step) }
-    let deadline = ContinuousClock.now + captureTimeout
-    for follower in followers { _ = follower.receive(FollowerSocket.Report.self, within: max(.zero, deadline - .now)) }
-  }
-
-  /// Docker mounts files such as `hostname` from the folder in which it keeps the container.
-  private static func engineDirectory(of bundle: String) throws -> String {
-    let limits = JSONValue.Limits(bytes: 16 << 20, depth: 64, values: 1 << 20)
-    let config = try JSONValue(parsing: readFile("\(bundle)/config.json", bytesMax: limits.bytes), limits: limits)
-    let own = "/containers/\(bundle.split(separator: "/").last ?? "")/"
-    for case let path? in (config["mounts"]?.array ?? []).map({ $0["source"]?.string }) {
-      if let range = path.firstRange(of: own) { return String(path[..<range.upperBound]) }
-    }
-    throw CommandFailure("\(bundle) mounts no file of Docker's")
   }
 }

@@ -91,7 +91,7 @@ final class EngineWatch: @unchecked Sendable {
     interfaces = NetworkNamespace.ownInterfaces
     nextLook = .now + Self.tick
     do {
-      guard !plan.engine.isStopped else { throw CommandFailure("the container engine is stopped") }
+      guard events != nil || !plan.engine.isStopped else { throw CommandFailure("the container engine is stopped") }
       if events == nil { events = try? plan.engine.events() }
       let containers = try plan.engine.containers(plan.selector).filter(plan.selects)
       if let closed {

@@ -1,3 +1,5 @@
+import CLinux
+import Capture
 import FoundationEssentials
 import Glibc
 import Networking
@@ -25,6 +27,7 @@ final class FollowerSocket {
   enum Step: Codable {
     /// - Parameter directory: has the engine's files about the container.
     case start(process: pid_t, directory: String)
+    case startInPodman(EngineContainer)
     case signal(process: pid_t, number: Int32)
   }
 
@@ -57,7 +60,7 @@ final class FollowerSocket {
   }
 
   func accept() -> (connection: FollowerSocket, process: pid_t)? {
-    let accepted = Glibc.accept(descriptor, nil, nil)
+    let accepted = cl_accept(descriptor, nil, nil)
     guard accepted >= 0 else { return nil }
     let socket = Socket(adopting: accepted)
     let process = (try? socket.peerCredentials())?.process ?? 0
@@ -73,9 +76,11 @@ final class FollowerSocket {
   func receive<Message: Decodable>(_ type: Message.Type, within timeout: Duration = .zero) -> Message? {
     var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
     guard poll(&entry, 1, Int32(timeout.inMilliseconds)) > 0 else { return nil }
-    var (buffer, latest) = ([UInt8](repeating: 0, count: 2 * Int(PATH_MAX)), Message?.none)
+    var latest: Message?
     while true {
-      let count = recv(descriptor, &buffer, buffer.count, Int32(MSG_DONTWAIT))
+      let size = recv(descriptor, nil, 0, Int32(MSG_DONTWAIT) | Int32(MSG_PEEK) | Int32(MSG_TRUNC))
+      var buffer = [UInt8](repeating: 0, count: max(0, size))
+      let count = size > 0 ? recv(descriptor, &buffer, size, Int32(MSG_DONTWAIT)) : size
       if count == 0 || count < 0 && errno != EAGAIN { hasEnded = true }
       guard count > 0 else { return latest }
       latest = try? JSONDecoder().decode(Message.self, from: Data(buffer[..<count]))

@@ -26,7 +26,7 @@ final class PortDiscovery {
       $0.state == .listening && $0.local.ip?.unmapped.isLoopback == false
     }
     let grpcPort: UInt16 = 50_051
-    return Set(open.compactMap(\.local.port).filter { $0 < 32_768 || $0 > 60_999 || $0 == grpcPort })
+    return Set(open.compactMap(\.local.port).filter { !EphemeralPorts.ofContainers.contains($0) || $0 == grpcPort })
   }
 
   func update(_ connection: RegistrationConnection) throws {
@@ -34,7 +34,7 @@ final class PortDiscovery {
     nextLook = .now + min(max((.now - began) / 10, Self.intervals.lowerBound), Self.intervals.upperBound)
     var request = connection.request
     let found = Self.openPorts(of: process).subtracting(request.ports).sorted().prefix(
-      max(0, ComposeProject.portsMax - request.ports.count))
+      max(0, WorkloadRequest.portsMax - request.ports.count))
     guard !found.isEmpty else { return }
     for port in found {
       let name = ComposeProject.name(ofPort: port, of: request.service)

@@ -9,7 +9,7 @@ struct ProjectOptions {
   private static let allowed: Set<String> = ["namespace", "port", "label", "exclude", "exclude-inbound", "fail-closed"]
 
   let namespace: String
-  private(set) var project: ComposeProject = ComposeProject()
+  private(set) var project: ComposeProject = ComposeProject(portsMax: WorkloadRequest.portsMax)
   /// Those that hold for every container.
   let shared: [String]
 
@@ -19,6 +19,9 @@ struct ProjectOptions {
       !Self.allowed.contains($0) && (given.flag($0) || given.value($0) != nil)
     }) {
       throw UsageError("--\(other) is for one service; attach that with --container-label, and name it here with --except")
+    }
+    guard given.value("only-project") == nil else {
+      throw UsageError("--only-project is for --container and --container-label")
     }
     var common = given
     common.values["port"] = nil
@@ -36,9 +39,14 @@ struct ProjectOptions {
     if !services.isEmpty, let unknown = project.except.union(project.furtherPorts.keys).subtracting(services).min() {
       throw UsageError("the project has no service '\(unknown)'; it has \(services.sorted().joined(separator: ", "))")
     }
+    for container in containers where container.labels[ComposeLabel.ports] != nil {
+      guard case let service = ComposeProject.service(of: container), project.furtherPorts[service] != nil else { continue }
+      throw UsageError(
+        "the label \(ComposeLabel.ports) of \(service) lists all its ports; add the port there instead of --port")
+    }
     for container in containers where project.reasonToSkip(container) == nil {
       // The guard of --fail-closed has to know all ports before the engine runs.
-      let declared = Set(container.ports.prefix(ComposeProject.portsMax))
+      let declared = Set(container.ports.prefix(project.portsMax))
       let ports =
         given.flag("fail-closed") ? container.openPorts.union(declared) : container.openPorts.subtracting(container.ports)
       if !ports.isEmpty { project.furtherPorts[ComposeProject.service(of: container), default: []].formUnion(ports) }

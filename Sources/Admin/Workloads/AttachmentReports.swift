@@ -1,0 +1,57 @@
+import Capture
+import Primitives
+import Problems
+import Synchronization
+
+/// What the follower of an attachment of containers finds wrong. The node may not ask the engine itself.
+public struct AttachmentReport: Codable, Sendable, Equatable {
+  /// A follower repeats its report so often.
+  public static let interval: Duration = .seconds(5)
+  /// `top` has no room for more.
+  public static let problemsMax: Int = 32
+
+  public var unit: String
+  public var problems: [Problem]
+
+  public init(unit: String, problems: [Problem]) {
+    (self.unit, self.problems) = (unit, Array(problems.prefix(Self.problemsMax)))
+  }
+}
+
+/// The latest report of each follower of this host.
+public final class AttachmentReports: Sendable {
+  private struct Entry {
+    let problems: [Problem]
+    let received: Instant
+  }
+
+  private static let silenceMax: Duration = AttachmentReport.interval * 6
+  /// One for each project or selector.
+  private static let followersMax: Int = 1024
+
+  private let entries: Mutex<[String: Entry]> = Mutex([:])
+
+  func take(_ report: AttachmentReport, at now: Instant) {
+    let problems = report.problems.prefix(AttachmentReport.problemsMax).filter {
+      $0.code == .attachedContainer && $0.severity < .notReady
+    }
+    entries.withLock {
+      if $0.count < Self.followersMax || $0[report.unit] != nil { $0[report.unit] = Entry(problems: problems, received: now) }
+    }
+  }
+
+  public func problems(at now: Instant) -> [Problem] {
+    entries.withLock { $0 }.sorted { $0.key < $1.key }.flatMap { unit, entry -> [Problem] in
+      guard now - entry.received > Self.silenceMax else { return entry.problems }
+      guard let attached = AttachedContainers.all.first(where: { $0.unit == unit }) else {
+        entries.withLock { $0[unit] = nil }
+        return []
+      }
+      return [
+        Problem(
+          .attachedContainer, "\(attached.selector) is attached, but its unit does not answer, so nothing is captured",
+          remedy: "systemctl restart \(unit)")
+      ]
+    }
+  }
+}

@@ -1,0 +1,73 @@
+import Admin
+import Capture
+import Primitives
+import Problems
+import Synchronization
+
+/// Runs `mesh-node expose` for the services of a project that have the label for it.
+final class LabelExposure: Sendable {
+  private struct Wish: Hashable {
+    let service: String
+    let hosts: [String]
+    let arguments: [String]
+  }
+
+  private enum State {
+    case running(after: String?)
+    case done
+    case failed(String, retry: ContinuousClock.Instant)
+  }
+
+  /// The usual causes, a missing issuer or quorum, take a person to mend.
+  private static let retryInterval: Duration = .seconds(10)
+
+  private let states: Mutex<[Wish: State]> = Mutex([:])
+
+  /// - Parameter containers: those that are captured.
+  func reconcile(_ containers: [EngineContainer], _ plan: ContainerPlan) -> [Problem] {
+    let wishes = Set(containers.compactMap { Self.wish(of: $0, plan) })
+    let known = states.withLock { states in
+      states = states.filter { wishes.contains($0.key) }
+      return states
+    }
+    return wishes.sorted { $0.service < $1.service }.compactMap { wish in
+      var failure: String?
+      switch known[wish] {
+      case nil: start(wish, after: nil)
+      case .done: break
+      case .running(let earlier): failure = earlier
+      case .failed(let reason, let retry):
+        failure = reason
+        if .now >= retry { start(wish, after: reason) }
+      }
+      let hosts = wish.hosts.joined(separator: " ")
+      return failure.map {
+        Problem(
+          .attachedContainer, "\(wish.service) is not exposed as \(hosts): \($0)",
+          remedy: "correct its label, or run once: mesh-node expose \(wish.service) \(hosts) -n \(plan.namespace)")
+      }
+    }
+  }
+
+  private static func wish(of container: EngineContainer, _ plan: ContainerPlan) -> Wish? {
+    let hosts = plan.isOfProject ? ComposeProject.exposedHosts(of: container) : []
+    guard !hosts.isEmpty, let request = try? plan.request(for: container) else { return nil }
+    let options = plan.place + ["--namespace=\(plan.namespace)"] + (request.port == 0 ? [] : ["--port=\(request.port)"])
+    return Wish(
+      service: request.service, hosts: hosts, arguments: ["expose", "--no-wait"] + options + ["--", request.service] + hosts)
+  }
+
+  private func start(_ wish: Wish, after failure: String?) {
+    states.withLock { $0[wish] = .running(after: failure) }
+    BackgroundThread {
+      var state = State.done
+      do { try ChildProcess.output(of: [ProgramArguments.all[0]] + wish.arguments) } catch {
+        let lines = ((error as? CommandFailure)?.message ?? "\(error)").split(separator: "\n")
+        let reason =
+          lines.compactMap { line in line.firstRange(of: "error: ").map { line[$0.upperBound...] } }.first ?? lines.last
+        state = .failed(String((reason ?? "").prefix(300)), retry: .now + Self.retryInterval)
+      }
+      self.states.withLock { $0[wish] = state }
+    }.detach()
+  }
+}

@@ -1,0 +1,43 @@
+import Cluster
+import Glibc
+import Primitives
+
+/// An OCI hook that lets the followers capture a container of podman before its first instruction.
+enum PodmanHook {
+  /// The only folder that every version of podman reads by default.
+  private static let directory: String = "/usr/share/containers/oci/hooks.d"
+  static let path: String = "\(directory)/mesh-node.json"
+
+  static var hasEngine: Bool { ["/usr/bin", "/usr/local/bin"].contains { access("\($0)/podman", X_OK) == 0 } }
+  static var isInstalled: Bool { access(path, F_OK) == 0 }
+
+  /// A hook that fails keeps its container from starting. So it is a shell, which outlasts the package and always succeeds.
+  private static func text(_ program: String) -> String {
+    let script =
+      "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; export PATH; "
+      + "timeout \(ContainerHold.secondsMax) \(program) container-runtime hold - >/dev/null 2>&1; exit 0"
+    return """
+      {
+        "version": "1.0.0",
+        "hook": {"path": "/bin/sh", "args": ["sh", "-c", \(JSONText.quoted(script))]},
+        "when": {"always": true},
+        "stages": ["createRuntime"]
+      }
+
+      """
+  }
+
+  /// Returns the lines of a report.
+  static func install(isDryRun: Bool) throws -> [String] {
+    let line = "\(path): a hook that lets the mesh capture a container"
+    guard !isDryRun else { return ["for podman, this would write:", "  \(line)"] }
+    mkdir("/usr/share/containers", 0o755)
+    try UnitFile.write(text(ContainerHold.quotedProgram()), to: path)
+    return [line, "containers of podman get it at their next start"]
+  }
+
+  static func remove(isDryRun: Bool) throws -> [String] {
+    if !isDryRun { try UnitFile.remove(path) }
+    return ["\(path) \(isDryRun ? "would be" : "is") removed"]
+  }
+}

@@ -1,0 +1,158 @@
+"""Containers beside other software: Traefik's Docker provider, Nomad, and podman as root and rootless."""
+
+import debian
+import needs
+import pytest
+from capture_lab import CURL, obstacle
+from compose_hosts import PACKAGES, ComposeHosts
+from mesh import eventually
+from objects import document
+
+PODMAN = ("podman", "crun", "netavark", "aardvark-dns", "uidmap", "passt")
+# The hosts are themselves in namespaces, with their files on an overlay.
+PODMAN_SETUP = """printf '%s\\n' '[storage]' 'driver = "vfs"' 'graphroot = "/var/lib/containers/storage"' 'runroot = "/run/containers/storage"' \\
+    >/etc/containers/storage.conf
+printf '%s\\n' '[containers]' 'keyring = false' 'default_ulimits = []' 'default_sysctls = []' 'pids_limit = 0' 'cgroups = "disabled"' \\
+    '[network]' 'firewall_driver = "iptables"' >/etc/containers/containers.conf
+systemctl -q unmask podman.socket podman.service; tar -c -C /tmp/base . | podman import -q - base"""
+RUN = "run -v /usr:/usr:ro -v /opt/compose:/app:ro --stop-timeout 0"
+WIKI = "docker compose -f /opt/compose/traefik.yaml -p wiki --progress quiet"
+
+
+@pytest.fixture(scope="module")
+def site(mesh_node):
+    needs.skip_if(obstacle())
+    programs = needs.conda_programs("nomad", "traefik")
+    with ComposeHosts(mesh_node, needs.debian_image((*PACKAGES, *PODMAN), debian.IMAGE_13), False) as site:
+        site.open()
+        site.front.copy(programs / "traefik", "/usr/local/bin/traefik")
+        site.back.copy(programs / "nomad", "/usr/bin/nomad")
+        site.front.run(PODMAN_SETUP)
+        for host in site.hosts:
+            host.run("mesh-node container-runtime install")
+        site.front.apply(document("PeerAuthentication", "default", {"mtls": {"mode": "STRICT"}}, "istio-system"))
+        yield site
+
+
+def problems(host):
+    return {one["code"]: one["message"] for one in host.json("mesh-node top -o json")["problems"]}
+
+
+def caller_at(host, name):
+    return host.json(f"mesh-node exec --service-account probe -- {CURL} {name}")["caller"]
+
+
+def test_traefik_calls_containers_with_its_identity(site):
+    host = site.front
+    host.apply(document("PeerAuthentication", "door", {"selector": {"matchLabels": {"app": "traefik"}}, "mtls": {"mode": "PERMISSIVE"}}, "wiki"))
+    host.run(f"mesh-node attach --compose wiki --engine-socket /run/docker.sock; {WIKI} up -d")
+    for step in ("true", f"{WIKI} restart wiki", f"{WIKI} up -d --force-recreate wiki"):
+        host.run(step)
+        eventually(lambda: host.page() == {"caller": "wiki/sa/traefik"}, f"the page is served after {step}", 120)
+
+
+def test_a_label_exposes_a_host_once_there_is_an_issuer(site):
+    host = site.front
+    host.run(f"HOST=wiki.example {WIKI} up -d wiki")
+    eventually(lambda: "attached_container" in problems(site.back), "top names it on another host", 120)
+    assert "name the certificate authority once" in problems(site.back)["attached_container"]
+    assert "wiki is not exposed as wiki.example" in host.run("mesh-node check", check=False).stdout
+    host.run("mesh-node expose wiki first.example -n wiki --acme https://127.0.0.1:9/directory --no-wait")
+    eventually(lambda: "attached_container" not in problems(site.back), "top is silent", 120)
+    assert "wiki.example" in host.text("mesh-node certificates --acme") and "wiki.example" in host.text("mesh-node get httproutes -n wiki -o yaml")
+    host.run(f"{WIKI} down; mesh-node detach --compose wiki")
+
+
+def test_podmans_hook_captures_the_first_call(site, timed):
+    host = site.front
+    host.run(f"""podman {RUN} -d --name db -p 6400:6379 base redis-server --protected-mode no --save ''; mesh-node attach --container db --service-account db
+        mesh-node attach --engine-socket /run/podman/podman.sock --container-label app=job --container-label tier=batch --service-account job""")
+    call = f"podman {RUN} --rm -l app=job -l tier=batch base redis-cli -h db.default.svc.cluster.local ping"
+    assert {host.text(call) for _ in range(100 if timed else 3)} == {"PONG"}
+    assert not host.succeeds(call.replace("-l tier=batch", "")), "one of the two labels selects nothing"
+    host.run("podman restart -t 0 db")
+    eventually(lambda: host.succeeds(call), "the database is back", 120)
+    assert "container db is captured" in host.run("mesh-node check", check=False).stdout
+    host.run(f"systemctl stop mesh-node; podman {RUN} --rm base true; systemctl start mesh-node")
+
+
+def test_top_names_a_port_that_is_not_captured_and_a_follower_that_is_stopped(site):
+    host = site.front
+    host.run("podman exec -d db busybox httpd -f -p 7000")
+    eventually(lambda: "db listens on 7000" in problems(host).get("attached_container", ""), "top names the port", 120)
+    assert host.run("mesh-node check", check=False).stdout.count("db listens on 7000") == 1
+    host.run("systemctl stop mesh-container@db")
+    eventually(lambda: "unit does not answer" in problems(host).get("attached_container", ""), "top names the unit", 120)
+    host.run("mesh-node detach --all; podman rm -f db")
+    eventually(lambda: "attached_container" not in problems(host), "top is silent", 120)
+
+
+def test_a_pod_is_one_workload_also_when_it_is_made_anew(site):
+    host = site.front
+    host.run("printf '#!/bin/sh\\nexec sleep infinity\\n' >/opt/compose/pause; chmod +x /opt/compose/pause")
+    make = """podman pod create --name notes -l app=notes -p 8090:8000 --infra-image base --infra-command /app/pause -v /usr:/usr:ro -v /opt/compose:/app:ro
+        podman run -d --pod notes --name notes-app -l app=notes base python3 /app/caller.py"""
+    host.run(make)
+    eventually(lambda: host.succeeds(f"podman exec notes-app {CURL} localhost:8000"), "the pod listens", 60)
+    host.run("mesh-node adopt notes --yes")
+    host.refuses("mesh-node attach --container notes-app", "attached already")
+    host.run(f"podman pod rm -ft 0 notes; {make}")
+    assert host.text("podman run --rm --pod notes base busybox nslookup -type=a notes.default.svc.cluster.local").count("240.240.") == 1
+    eventually(lambda: host.succeeds(f"mesh-node exec -- {CURL} notes:8000"), "the mesh reaches it", 60)
+    assert not host.succeeds(f"{CURL} {host.address}:8090")
+    host.run("mesh-node detach --all; mesh-node attach --container-label app=notes --port 8000")
+    assert "app=notes is captured: 1 running" in host.run("mesh-node check", check=False).stdout
+    host.run("mesh-node detach --all; podman pod rm -ft 0 notes")
+
+
+def test_a_rootless_container_with_a_port_is_refused(site):
+    host = site.front
+    host.run("""useradd -m alice; install -d -o alice /run/alice; install -d -o alice /home/alice/.config /home/alice/.config/containers
+        printf '%s\\n' '[storage]' 'driver = "vfs"' >/home/alice/.config/containers/storage.conf""")
+    podman = "runuser -u alice -- env -C / XDG_RUNTIME_DIR=/run/alice podman"
+    host.run(f"""tar -c -C /tmp/base . | {podman} import -q - base
+        {podman} {RUN} -d --name own --network none -v /proc:/proc --expose 8000 base python3 /app/caller.py
+        systemd-run -q -u alice {podman} system service -t 0 unix:///run/alice/podman.sock""")
+    eventually(lambda: host.succeeds("test -S /run/alice/podman.sock"), "the engine listens", 60)
+    host.refuses("mesh-node attach --engine-socket /run/alice/podman.sock --container own", "is rootless")
+    host.run(f"{podman} rm -f own; systemctl stop alice")
+
+
+def test_a_task_of_nomad_is_one_service_through_its_deployments(site):
+    host = site.back
+    nomad = f"NOMAD_ADDR=http://{host.address}:4646 nomad"
+    host.run(f"docker tag base base:local; systemd-run -q -u nomad -p Delegate=yes nomad agent -bind {host.address} -config /opt/compose/nomad.hcl")
+    eventually(lambda: host.succeeds(f"{nomad} node status | grep -w ready"), "Nomad is ready", 180)
+    host.run(f"{nomad} job run /opt/compose/nomad-job.hcl")
+    eventually(lambda: "--port 8000" in host.text("mesh-node adopt"), "the task listens", 120)
+    plan = host.text("mesh-node adopt")
+    assert plan.count("nomad-task=default/books/api/api") == 1 and "attach nomad" not in plan
+    host.run("mesh-node adopt books-api --yes")
+    site.front.await_service("books-api", 2)
+    first = set(host.workloads("default"))
+    assert caller_at(site.front, "books-api:8000") == "default/sa/probe"
+    host.run(f"{nomad} job run -var version=2 /opt/compose/nomad-job.hcl")
+    eventually(lambda: [health for name, health in host.workloads("default").items() if name not in first] == ["healthy"] * 2, "the successors serve", 180)
+    assert caller_at(site.front, "books-api:8000") == "default/sa/probe"
+
+
+def test_the_engines_health_can_be_ignored_and_a_project_can_fail_closed(site):
+    host = site.back
+    host.compose("shop", "up -d --wait api db", REPLICAS=1)
+    host.refuses("mesh-node attach --compose shop --only-project blog", "--only-project is for")
+    host.run("mesh-node attach --compose shop --ignore-health --fail-closed; docker exec shop-api-1 rm /tmp/ready")
+    eventually(lambda: "unhealthy" in host.text("docker ps"), "the engine has noticed", 120)
+    host.await_workloads("shop", "api", "db")
+    address = host.address_of("shop-api-1", "shop_front")
+    host.run("systemctl stop mesh-container@shop:compose")
+    assert host.run(f"curl -sm 3 {address}:8000", check=False).returncode == 28
+    host.run("mesh-node detach --compose shop")
+    assert host.succeeds(f"curl -sm 60 {address}:8000")
+
+
+def test_containers_start_without_the_package(site):
+    host = site.front
+    assert "mesh-node.json is removed" in host.text("mesh-node container-runtime remove")
+    host.run(f"mesh-node container-runtime install; dpkg --remove mesh-node; podman {RUN} --rm base true")
+    assert "Docker keeps the runtime" in host.text("dpkg --purge mesh-node")
+    host.run(f"podman {RUN} --rm base true")
