@@ -77,8 +77,8 @@ bench-kubernetes: build ## the Kubernetes API: lists of 1,000 objects, 100 watch
 capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
 	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,capture$(if $(FULL),_full))
 
-compose: $(BUILT) ## a Compose project on Docker without and with the mesh: two hosts, updates, a reboot (root)
-	$(call rings,compose --whole)
+compose: $(BUILT) ## a Compose project without and with the mesh, on two hosts; also Traefik, podman and Nomad (root)
+	$(call rings,compose engines --whole)
 
 shop: $(BUILT) ## a shop of Debian's packages without and with the mesh: what differs, default deny, reboots (root)
 	$(call rings,shop --whole)
@@ -142,8 +142,8 @@ bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 
 bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
 	$(call python) Tests/RealProcesses/bench/changes_bench.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
-releases: $(BUILT) ## canaries in their own time, with leaders that die: eleven minutes
-	$(call rings,releases_long -s --timed)
+releases: $(BUILT) ## canaries in their own time, with leaders that die; kinds of bad and good version; the deployment script (root)
+	$(call rings,releases_long release_table deployment -s --timed)
 
 dual-stack: $(BUILT) ## nodes on IPv6-only and dual-stack hosts (root)
 	$(call rings,dual_stack ipv6_only)
@@ -174,7 +174,7 @@ reload: $(BUILT) ## replace the processes of two nodes under load, also by progr
 	$(call rings,reload)
 
 trials: $(BUILT) ## trials of the configuration on ten nodes, without a majority, and beside an older version: BESIDE=PROGRAM
-	$(call rings,trials trials_long -s --timed $(if $(BESIDE),--beside=$(BESIDE)))
+	$(call rings,trials trials_long trial_table -s --timed $(if $(BESIDE),--beside=$(BESIDE)))
 
 upgrade: $(BUILT) ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
 	$(call rings,upgrade healing upgrade_many -s $(if $(FROM),--from="$(FROM)"))
@@ -186,7 +186,7 @@ chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SE
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
 
 sites: $(BUILT) ## measure sites and a guest over a line with delay, loss and NAT (root)
-	$(call rings,sites_long -s --timed -k "not chaos")
+	$(call rings,sites_long slow_lines -s --timed -k "not chaos")
 
 chaos-sites: $(BUILT) ## break two sites and their line under traffic: MINUTES=n (30) SEED=x (root)
 	$(call rings,sites_long -s -k chaos --minutes=$(or $(MINUTES),30) $(if $(SEED),--seed=$(SEED)))

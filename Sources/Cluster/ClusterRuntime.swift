@@ -17,6 +17,7 @@ public actor ClusterRuntime {
   public nonisolated let joinSecrets: ClusterSecrets
   /// Audits an act that this node refuses for lack of a right.
   public nonisolated let denied: DeniedAct.Report
+  public nonisolated let clock: WallClock
   private nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
@@ -33,6 +34,7 @@ public actor ClusterRuntime {
     self.local = local
     self.links = links
     self.denied = denied
+    self.clock = clock
     joinSecrets = secrets
     publication = ClusterPublication()
     core = try ClusterCore(
@@ -94,6 +96,8 @@ public actor ClusterRuntime {
   }
 
   public nonisolated var workloadDomains: WorkloadDomains { WorkloadDomains(in: view.control, nodeDomain: local.trustDomain) }
+
+  public nonisolated var siteName: DNSLabel { SiteName.of(local.cluster, in: view.control) }
 
   /// Whether the log says that this node is a worker node.
   public nonisolated var isWorker: Bool { view.control.rights.isWorker(local.name) }

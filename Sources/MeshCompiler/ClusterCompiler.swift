@@ -32,7 +32,7 @@ final class ClusterCompiler: Sendable {
     var clientLabels: [String: String] = input.client.labels
     let spansSites: Bool = members.contains { $0.site != nil }
     if spansSites || subset?.labels[RemoteSite.label] != nil {
-      let own: [String: String] = [RemoteSite.label: settings.snapshot.cluster]
+      let own: [String: String] = [RemoteSite.label: entry.span?.ownSite?.string ?? settings.snapshot.cluster]
       clientLabels.merge(own) { written, _ in written }
       for index in members.indices { members[index].labels.merge(own) { written, _ in written } }
       if entry.span?.isOfGuests != true, subset?.labels[RemoteSite.label] == nil {

@@ -81,20 +81,11 @@ struct EndpointCompiler {
     }
   }
 
-  /// Which port of the workload stands behind a service port: the one registered for it, the one of the same name, the
-  /// Service's target, or the only one of each.
   static func target(of entry: ServiceCatalog.Entry, port index: Int, in record: WorkloadRecord) -> Int? {
     let port = entry.service.ports[index]
     let localPorts: Int = entry.span?.localPorts ?? entry.service.ports.count
     guard index < localPorts || record.site != nil else { return nil }
-    if let declared = record.ports.firstIndex(where: { $0.servicePort == port.number }) { return declared }
-    guard record.site == nil else { return nil }
-    if !port.name.isEmpty, let named = record.ports.firstIndex(where: { $0.name == port.name }) { return named }
-    switch entry.targets[index] ?? .int(Int(port.number)) {
-    case .int(let number): if let target = record.ports.firstIndex(where: { Int($0.port) == number }) { return target }
-    case .string(let name): if let target = record.ports.firstIndex(where: { $0.name == name }) { return target }
-    }
-    return localPorts == 1 && record.ports.count == 1 ? 0 : nil
+    return record.portIndex(behind: port.number, named: port.name, target: entry.targets[index], isOnlyPort: localPorts == 1)
   }
 
   // MARK: Endpoints that are written
@@ -189,6 +180,19 @@ struct EndpointCompiler {
 }
 
 extension WorkloadRecord {
+  /// Which of its ports stands behind a service port: the one registered for it, the one of the same name, the Service's target, or
+  /// the only one of each.
+  package func portIndex(behind number: UInt16, named name: String, target: IntOrString?, isOnlyPort: Bool) -> Int? {
+    if let declared = ports.firstIndex(where: { $0.servicePort == number }) { return declared }
+    guard site == nil else { return nil }
+    if !name.isEmpty, let named = ports.firstIndex(where: { $0.name == name }) { return named }
+    switch target ?? .int(Int(number)) {
+    case .int(let number): if let target = ports.firstIndex(where: { Int($0.port) == number }) { return target }
+    case .string(let name): if let target = ports.firstIndex(where: { $0.name == name }) { return target }
+    }
+    return isOnlyPort && ports.count == 1 ? 0 : nil
+  }
+
   /// - Parameter isNamed: it was registered for the service whose selector this is.
   func isSelected(by selector: [String: String], isNamed: Bool) -> Bool {
     if selector.isEmpty { return isNamed }

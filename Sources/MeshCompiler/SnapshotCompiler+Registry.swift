@@ -84,6 +84,7 @@ extension SnapshotCompiler {
 
   mutating func markServices(of record: WorkloadRecord) {
     if let name = record.importedName {
+      if let site = record.site { changedServices.insert(name.id(at: site.name)) }
       return changedServices.formUnion([name.id(in: ExportedService.domain), name.id(in: settings.domain)])
     }
     for name in record.serviceNames {

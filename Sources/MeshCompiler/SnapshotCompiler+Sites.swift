@@ -4,6 +4,10 @@ import SnapshotModel
 
 /// Services that cross sites.
 extension SnapshotCompiler {
+  public mutating func use(site: DNSLabel) {
+    if exchange(&sharedServices.ownSite, with: site) != site { sharedServices.invalidateAll() }
+  }
+
   /// Makes these all the imports there are.
   ///
   /// - Parameter imports: in the order of the sites' names.

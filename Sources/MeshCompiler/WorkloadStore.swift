@@ -107,7 +107,8 @@ struct WorkloadStore {
     guard !byImport.isEmpty, entry.selectsWorkloads, let found = entry.registeredName.flatMap({ byImport[$0] }),
       entry.span != nil || settings.clusterLocalHosts.spansSites(entry.service.host)
     else { return [] }
-    return found.map { entries[$0] }
+    guard let site = entry.span?.onlySite else { return found.map { entries[$0] } }
+    return found.map { entries[$0] }.filter { $0.record.site?.name == site }
   }
 
   // MARK: Changing

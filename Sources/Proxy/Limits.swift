@@ -61,8 +61,10 @@ public enum ProxyLimits {
   /// The same for another node, also while requests wait for it.
   static let silenceOfNode: Duration = .seconds(2)
   static let pingTimeOfNode: Duration = .seconds(3)
-  /// The borders notice a silent line or node first, and a ping may wait behind a window's worth of an upload.
+  /// The borders notice a silent line or node first.
   static let pingTimeOfSite: Duration = .seconds(30)
+  /// A response up to this size has no reason to take longer than its head, so a release judges its whole time.
+  static let shortResponseBytes: UInt64 = 64 << 10
   /// 200 Mbit/s for one stream at a round trip of 80 ms.
   static let streamWindowOfSite: Int32 = 2 << 20
   /// How long connecting to another node may take where no value is written: a lost packet and a handshake over any distance, but

@@ -263,6 +263,16 @@ public final class ProxyRuntime: Sendable {
     UnansweredRequests.frequent(await collect { UnansweredRequests.services(of: $0) }.joined())
   }
 
+  /// The requests that have been without a response for 10 to 20 s.
+  public func newlyUnansweredRequests() async -> Int {
+    await collect { UnansweredRequests.newlyUnanswered(at: $0).count }.reduce(0, +)
+  }
+
+  /// A version that hangs would go unnoticed where callers wait without end.
+  public func countUnansweredForReleases() async {
+    _ = await collect { for exchange in UnansweredRequests.newlyUnanswered(at: $0) { exchange.countWaitForRelease() } }
+  }
+
   /// Calls `done` once every worker has had a turn. No task is between, so a busy pool does not delay it.
   public func afterEachWorkersTurn(_ done: @escaping @Sendable () -> Void) {
     let left = Atomic<Int>(workers.count)

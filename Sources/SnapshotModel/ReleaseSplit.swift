@@ -1,4 +1,6 @@
+import Primitives
 import Synchronization
+import Telemetry
 
 /// The workloads of a service during a release: the promoted ones, and the new ones.
 public enum ReleaseSide: UInt8, Sendable {
@@ -20,33 +22,52 @@ public final class ReleaseSplit: Sendable {
 
   /// Counts one attempt at the side that was chosen: a retry that succeeds at the primary must not hide the canary's failure.
   ///
-  /// - Parameter duration: until the response began; nil for a connection.
-  public func count(_ side: ReleaseSide, isFailed: Bool, duration: Duration? = nil) {
-    let counters = counts[side]
-    counters.attempts.wrappingAdd(1, ordering: .relaxed)
-    if isFailed { counters.failed.wrappingAdd(1, ordering: .relaxed) }
-    if let slowAfter, let duration, duration > slowAfter { counters.slow.wrappingAdd(1, ordering: .relaxed) }
+  /// - Parameters:
+  ///   - duration: until the response began; nil for a connection.
+  ///   - latency: what is compared with the other side's, if not `duration`.
+  public func count(_ side: ReleaseSide, _ answer: AnswerClass, duration: Duration? = nil, latency: Duration? = nil) {
+    let bucket = (latency ?? duration).map(Self.bucket)
+    let isSlow = if let slowAfter, let duration { duration > slowAfter } else { false }
+    counts.sides.withLock { $0[Int(side.rawValue)].add(answer, bucket: bucket, isSlow: isSlow) }
+  }
+
+  /// Takes the time of an attempt that has no response yet.
+  public func count(_ side: ReleaseSide, waiting time: Duration) {
+    counts.sides.withLock { $0[Int(side.rawValue)].durations[Self.bucket(of: time)] &+= 1 }
+  }
+
+  private static func bucket(of time: Duration) -> Int {
+    RequestMetrics.durationScale.bucket(of: UInt64(max(0, time.nanosecondsClamped)))
   }
 }
 
 /// The attempts of all workers and clusters of a node at one release, since they were last taken.
 public final class ReleaseCounts: Sendable {
-  fileprivate final class Counters: Sendable {
-    let attempts: Atomic<UInt32> = Atomic(0)
-    let failed: Atomic<UInt32> = Atomic(0)
-    let slow: Atomic<UInt32> = Atomic(0)
+  public struct Side: Sendable {
+    public private(set) var attempts: UInt32 = 0
+    public private(set) var failed: UInt32 = 0
+    public private(set) var slow: UInt32 = 0
+    public private(set) var redirects: UInt32 = 0
+    public private(set) var rejections: UInt32 = 0
+    /// Of the attempts that have not failed, in the buckets of `RequestMetrics.durationScale`.
+    public fileprivate(set) var durations: [UInt64] = Array(repeating: 0, count: RequestMetrics.buckets)
+
+    fileprivate mutating func add(_ answer: AnswerClass, bucket: Int?, isSlow: Bool) {
+      attempts &+= 1
+      switch answer {
+      case .success: break
+      case .redirect: redirects &+= 1
+      case .rejection: rejections &+= 1
+      case .failure: failed &+= 1
+      }
+      if isSlow { slow &+= 1 }
+      if let bucket, answer != .failure { durations[bucket] &+= 1 }
+    }
   }
 
-  private let primary: Counters = Counters()
-  private let canary: Counters = Counters()
+  fileprivate let sides: Mutex<[Side]> = Mutex([Side(), Side()])
 
   public init() {}
 
-  fileprivate subscript(side: ReleaseSide) -> Counters { side == .canary ? canary : primary }
-
-  public func take(_ side: ReleaseSide) -> (attempts: UInt32, failed: UInt32, slow: UInt32) {
-    let counters = self[side]
-    let (failed, slow) = (counters.failed.exchange(0, ordering: .relaxed), counters.slow.exchange(0, ordering: .relaxed))
-    return (counters.attempts.exchange(0, ordering: .relaxed), failed, slow)
-  }
+  public func take(_ side: ReleaseSide) -> Side { sides.withLock { exchange(&$0[Int(side.rawValue)], with: Side()) } }
 }

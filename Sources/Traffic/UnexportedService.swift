@@ -15,7 +15,11 @@ public struct UnexportedService: Sendable {
     let text = Self.canonical(String(decoding: host, as: UTF8.self))
     let name = Self.name(of: text)
     if snapshot.firstService(where: { $0.host == text }) == nil {
-      let words = "no site exports \(name); apply a ServiceExport in the site that runs it"
+      let words =
+        ExportedService.wholeHost(of: text).map {
+          "site \(text.prefix { $0 != "." }) does not export \(Self.name(of: $0)); see: mesh-node sites"
+        }
+        ?? "no site exports \(name); apply a ServiceExport in the site that runs it"
       reply = LocalReply(status: 503, body: words, flags: .noRouteFound, details: Self.details)
     } else {
       let words =

@@ -28,13 +28,22 @@ public struct Trial: Hashable, Sendable {
   public let baseline: [NodeName: UInt64]
   public let scope: TrialScope
   public let objects: [Object]
+  /// Pairs that the change concerns and that only other nodes had, and how many more there are.
+  private(set) var uncovered: [TrialPair] = []
+  private(set) var furtherUncovered: Int = 0
+  /// It may be promoted although some pairs have had no request.
+  public var allowsUntried: Bool = false
 
   /// - Parameter seconds: rounded up to whole steps.
   public init(number: UInt64, seconds: Int, on selection: TrialSelection, scope: TrialScope, objects: [Object]) {
     (self.number, self.scope, self.objects) = (number, scope, objects)
     steps = (seconds + TrialLimits.stepSeconds - 1) / TrialLimits.stepSeconds
     (lives, baseline) = (selection.lives, selection.baseline)
+    uncovered = Array(selection.uncovered.filter(\.fitsRecord).prefix(TrialLimits.uncoveredMax))
+    furtherUncovered = selection.uncovered.count - uncovered.count
   }
+
+  public var uncoveredText: String? { TrialPair.list(uncovered, besides: furtherUncovered) }
 
   public var seconds: Int { steps * TrialLimits.stepSeconds }
   public var nodes: [NodeName] { lives.keys.sorted() }
@@ -64,6 +73,9 @@ extension Trial {
       writer.lengthPrefixed(object.bytes)
       writer.varint(object.base.number)
     }
+    writer.bool(allowsUntried)
+    for count in [furtherUncovered, uncovered.count] { writer.count(count) }
+    for pair in uncovered { pair.encode(to: &writer) }
     return writer.bytes
   }
 
@@ -85,6 +97,13 @@ extension Trial {
     }
     guard !lives.isEmpty else { throw .malformed }
     self.objects = objects
+    // Before 0.3.0 a trial asked for no more.
+    guard reader.remaining > 0 else {
+      allowsUntried = true
+      return
+    }
+    (allowsUntried, furtherUncovered) = (try reader.bool(), try reader.count(max: Int(Int32.max)))
+    for _ in 0..<(try reader.count(max: TrialLimits.uncoveredMax)) { uncovered.append(try TrialPair(from: &reader)) }
   }
 
   private static func numbers(from reader: inout ByteReader, max: Int) throws(ByteError) -> [NodeName: UInt64] {

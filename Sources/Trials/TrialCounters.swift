@@ -12,6 +12,7 @@ public struct TrialCounters: Sendable {
     var failures: UInt32 = 0
     /// A refused request is among `failures`, too; a refused connection only here.
     var refusals: UInt32 = 0
+    var answers: AnswerCounts = AnswerCounts()
 
     var tally: Tally {
       let failed = UInt64(max(failures, refusals))
@@ -22,6 +23,7 @@ public struct TrialCounters: Sendable {
       requests = UInt32(clamping: UInt64(requests) + UInt64(other.requests))
       failures = UInt32(clamping: UInt64(failures) + UInt64(other.failures))
       refusals = UInt32(clamping: UInt64(refusals) + UInt64(other.refusals))
+      answers.add(other.answers)
     }
   }
 
@@ -43,7 +45,9 @@ public struct TrialCounters: Sendable {
       aged.advance(to: current)
       var latest = aged.earlier.tally
       latest.add(aged.later.tally)
-      return TrialAnswer.Count(pair: pair, tally: tally, latest: latest, pace: max(aged.earlier.requests, aged.later.requests))
+      return TrialAnswer.Count(
+        pair: pair, tally: tally, latest: latest, pace: max(aged.earlier.requests, aged.later.requests),
+        answers: periods.indices.reduce(into: AnswerCounts()) { $0.add(periods[$1].answers) })
     }
 
     var tally: Tally { periods.indices.reduce(into: Tally()) { $0.add(periods[$1].tally) } }
@@ -55,6 +59,7 @@ public struct TrialCounters: Sendable {
     let began: Instant
     /// Nil on a node of the baseline.
     let past: [TrialAnswer.Count]?
+    var unanswered: [UInt32]
     var closed: [[TrialAnswer.Count]] = []
     var current: [TrialPair: Counts] = [:]
   }
@@ -73,8 +78,11 @@ public struct TrialCounters: Sendable {
 
   // MARK: Counting
 
-  public mutating func count(_ tally: Tally, of pair: TrialPair, at now: Instant) {
-    add(Counts(requests: UInt32(clamping: tally.requests), failures: UInt32(clamping: tally.failures)), to: pair, at: now)
+  /// - Parameter answers: those that are no failures; nil: they all succeeded.
+  public mutating func count(_ tally: Tally, _ answers: AnswerCounts? = nil, of pair: TrialPair, at now: Instant) {
+    var counts = Counts(requests: UInt32(clamping: tally.requests), failures: UInt32(clamping: tally.failures))
+    counts.answers = answers ?? AnswerCounts(successes: tally.requests - min(tally.requests, tally.failures))
+    add(counts, to: pair, at: now)
   }
 
   /// Takes the refusals that no status shows: a connection that a policy or STRICT has closed.
@@ -116,11 +124,13 @@ public struct TrialCounters: Sendable {
 
   // MARK: Trials
 
-  public mutating func attend(_ trial: Trial, on node: NodeName, at now: Instant) {
+  /// - Parameter unanswered: the requests that have been without a response for 10 to 20 s.
+  public mutating func attend(_ trial: Trial, on node: NodeName, unanswered: Int = 0, at now: Instant) {
     let isTrialNode = trial.lives[node] != nil
     advance(to: now)
     let past = isTrialNode ? recent.map { [step] in $0.value.past(of: $0.key, at: step) } : nil
-    attended = Attended(number: trial.number, stepsWanted: trial.steps, began: now, past: past)
+    attended = Attended(
+      number: trial.number, stepsWanted: trial.steps, began: now, past: past, unanswered: [UInt32(clamping: unanswered)])
   }
 
   public mutating func leave() { attended = nil }
@@ -131,9 +141,10 @@ public struct TrialCounters: Sendable {
     return attended.began + .seconds(TrialLimits.stepSeconds * (attended.closed.count + 1))
   }
 
-  public mutating func closeSteps(at now: Instant) {
+  public mutating func closeSteps(unanswered: Int = 0, at now: Instant) {
     while let end = nextStepEnd, end <= now, let current = attended?.current {
-      attended?.closed.append(current.map { TrialAnswer.Count(pair: $0.key, tally: $0.value.tally) })
+      attended?.closed.append(current.map { TrialAnswer.Count(pair: $0.key, tally: $0.value.tally, answers: $0.value.answers) })
+      attended?.unanswered.append(UInt32(clamping: unanswered))
       attended?.current = [:]
     }
   }
@@ -143,6 +154,10 @@ public struct TrialCounters: Sendable {
     if let scope = question.scope.map(TrialScope.init) {
       advance(to: now)
       answer.requests = TrialPair.Side.allCases.map { _ in 0 }
+      answer.pairs = recent.map { [step] in $0.value.past(of: $0.key, at: step) }.filter {
+        scope.contains($0.pair) && $0.hasToBeTried
+      }
+      .map { TrialAnswer.Count(pair: $0.pair, tally: $0.tally) }
       for (pair, counts) in recent {
         answer.allRequests += counts.tally.requests
         if scope.contains(pair) { answer.requests[Int(pair.side.rawValue)] += counts.tally.requests }
@@ -151,6 +166,7 @@ public struct TrialCounters: Sendable {
     guard let attended, attended.number == question.number else { return answer }
     answer.ageMilliseconds = UInt64(max(0, (now - attended.began).nanosecondsClamped) / 1_000_000)
     answer.steps = Array(attended.closed.dropFirst(max(0, question.firstStep)).prefix(TrialLimits.stepsPerAnswerMax))
+    answer.unanswered = attended.unanswered
     if question.wantsPast { answer.past = attended.past }
     return answer
   }

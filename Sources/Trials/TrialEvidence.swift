@@ -97,7 +97,21 @@ struct TrialEvidence: Sendable {
 
   /// The pair with the highest doubt, where the judge has any objection.
   func worst(on nodes: String) -> (doubt: Double, sentence: String)? {
-    let found = cases.filter { $0.value.judge.doubt >= Judge.stepDoubtMax }.max { a, b in
+    worst(among: cases.filter { $0.value.judge.doubt >= Judge.stepDoubtMax }, on: nodes)
+  }
+
+  /// A pair of the change that may yet prove broken. Beside a baseline that fails, too, one or two bad steps are chance.
+  func doubtedAtTheEnd(on nodes: String) -> String? {
+    let doubted = cases.filter { pair, known in
+      let judge = known.judge
+      return scope.contains(pair) && judge.doubt >= Judge.stepDoubtMax
+        && (judge.baseline.failures == 0 || judge.doubt > 2 * Judge.stepDoubtMax)
+    }
+    return worst(among: doubted, on: nodes)?.sentence
+  }
+
+  private func worst(among doubted: [TrialPair: Case], on nodes: String) -> (doubt: Double, sentence: String)? {
+    let found = doubted.max { a, b in
       (a.value.judge.doubt, a.value.judge.candidate.failures, b.key) < (
         b.value.judge.doubt, b.value.judge.candidate.failures, a.key
       )

@@ -23,6 +23,7 @@ public struct TrialJudge: Sendable {
 
   public let trial: Trial
   private var evidence: TrialEvidence?
+  private var comparison: TrialComparison?
   private var judgedSteps: Int = 0
   private var heard: [NodeName: Instant]
   /// Stands until the log has it, whatever comes later.
@@ -60,7 +61,9 @@ public struct TrialJudge: Sendable {
     if let obstacle { return ruling(.wait, obstacle) }
     guard let evidence, judgedSteps > 0 else { return ruling(.wait, "no step is analyzed yet") }
     let others = evidence.baseline.requests > 0 ? ", \(evidence.baseline.failedText) on the other nodes" : ""
-    let counts = "\(evidence.candidate.failedText) requests failed or were refused on \(names)\(others)"
+    let counts =
+      "\(evidence.candidate.failedText) requests failed or were refused on \(names)\(others)"
+      + (comparison?.latency(on: names) ?? "")
     guard judgedSteps == trial.steps else {
       return ruling(.wait, evidence.worst(on: names).map { "inconclusive: \($0.sentence)" } ?? counts)
     }
@@ -69,7 +72,13 @@ public struct TrialJudge: Sendable {
         .drop,
         "not analyzed: \(evidence.candidate.requests) of \(TrialLimits.requestsMin) requests that it concerns came to \(names)")
     }
-    return ruling(.promote, counts)
+    if let doubted = evidence.doubtedAtTheEnd(on: names) { return ruling(.drop, "inconclusive: \(doubted); try it longer") }
+    let untried = comparison?.untried(hasMoved: evidence.silence.hasMoved) ?? []
+    guard let named = TrialPair.list(untried, besides: trial.furtherUncovered) else { return ruling(.promote, counts) }
+    if trial.allowsUntried { return ruling(.promote, "\(counts); not tried: \(named)") }
+    return ruling(
+      .drop, "not tried: \(named) had no request on \(names); try it longer or on more nodes, or add --allow-untried; \(counts)"
+    )
   }
 
   private var names: String { trial.nodes.map(\.string).joined(separator: ", ") }
@@ -92,11 +101,26 @@ public struct TrialJudge: Sendable {
     return "the trial node \(node) \(answer == nil ? "does not answer" : "does not get to serve the change")"
   }
 
+  /// A request is counted when it ends, which one that hangs may not do in time. Long polls are there before the trial, too.
+  private func hanging(_ own: [TrialAnswer]) -> String? {
+    let series = own.compactMap(\.unanswered).map { $0.prefix(judgedSteps + 1).map(Double.init) }
+    let (before, during) = (series.compactMap(\.first).reduce(0, +), series.flatMap { $0.dropFirst() }.reduce(0, +))
+    let steps = (1...judgedSteps).count { step in series.contains { $0.count > step && $0[step] > 0 } }
+    guard steps >= TrialLimits.comparedStepsMin - 1, during > 3 * before * Double(judgedSteps),
+      during >= max(10, Regression.tolerance * Double(evidence?.candidate.requests ?? 0))
+    else { return nil }
+    return
+      "\(Int(during)) requests on \(names) have had no response for 10 s, beside \(evidence?.candidate.requests ?? 0) that have ended"
+  }
+
   /// Judges the steps that all have closed. Returns what keeps it from that.
   private mutating func take(_ answers: [NodeName: TrialAnswer], gone: Set<NodeName>) -> String? {
     if let node = trial.nodes.first(where: { answers[$0]?.ageMilliseconds == nil }) { return "waiting for \(node)" }
     let own = trial.nodes.compactMap { answers[$0] }
-    if evidence == nil { evidence = TrialEvidence(scope: trial.scope, past: own.flatMap { $0.past ?? [] }) }
+    if evidence == nil {
+      let past = own.flatMap { $0.past ?? [] }
+      (evidence, comparison) = (TrialEvidence(scope: trial.scope, past: past), TrialComparison(of: trial, past: past))
+    }
     let living = trial.baseline.filter { answers[$0.key] != nil || !gone.contains($0.key) }
     let silent = living.filter { answers[$0.key]?.ageMilliseconds == nil && $0.value > 0 }
     func requests(_ nodes: [NodeName: UInt64]) -> Double { nodes.values.reduce(0) { $0 + Double($1) } }
@@ -110,13 +134,17 @@ public struct TrialJudge: Sendable {
     }
     let closed = (own + others).map(\.steps.count).min() ?? 0
     for step in 0..<min(closed, trial.steps - judgedSteps) where harm == nil {
-      evidence?.observe(
-        trialNodes: TrialEvidence.sum(own.flatMap { $0.steps[step] }),
-        others: TrialEvidence.sum(others.flatMap { $0.steps[step] }))
+      let (tried, compared) = (own.flatMap { $0.steps[step] }, others.flatMap { $0.steps[step] })
+      evidence?.observe(trialNodes: TrialEvidence.sum(tried), others: TrialEvidence.sum(compared))
+      comparison?.observe(trialNodes: tried, others: compared)
       judgedSteps += 1
       if let worst = evidence?.worst(on: names), worst.doubt >= Judge.takeBackDoubt {
         (harm, blamesRequests) = (worst.sentence, true)
       }
+      if harm == nil, judgedSteps >= TrialLimits.comparedStepsMin, let regression = comparison?.regression(on: names) {
+        harm = regression + (comparison?.latency(on: names) ?? "")
+      }
+      if harm == nil, judgedSteps >= TrialLimits.comparedStepsMin { harm = hanging(own) }
       if harm == nil, let silent = evidence?.silence.sentence(on: names) { harm = "not analyzed: \(silent)" }
     }
     return nil

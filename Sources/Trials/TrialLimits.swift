@@ -12,6 +12,11 @@ public enum TrialLimits {
   /// A pair with so many requests in a step before the trial is not silent for `silentSteps` by chance.
   static let busyRequestsMin: UInt64 = 10
   static let silentSteps: Int = 4
+  /// As for failures, so that no burst drops a change.
+  static let comparedStepsMin: Int = 4
+  /// Pairs without a trial node that a trial remembers, and that a sentence names.
+  static let uncoveredMax: Int = 100
+  static let namedPairsMax: Int = 5
   /// Fewer failures before the trial excuse nothing in a pair that the change concerns.
   static let excusingFailuresMin: UInt64 = 3
   /// The judge asks each trial node and each node of the baseline every second.

@@ -33,6 +33,29 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
   var text: String {
     called == Self.nowhere ? "\(caller.id) before any destination" : "\(caller.id) → \(called.id)"
   }
+
+  /// Nil for none. Both ends of a call have the same name.
+  static func list(_ pairs: [TrialPair], besides further: Int) -> String? {
+    let names = Set(pairs.map(\.text)).sorted()
+    let more = max(0, names.count - TrialLimits.namedPairsMax) + further
+    guard !names.isEmpty else { return more > 0 ? "\(more) pairs" : nil }
+    return names.prefix(TrialLimits.namedPairsMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+  }
+
+  /// A client may choose the host that it calls.
+  var fitsRecord: Bool { [caller, called].allSatisfy { $0.id.utf8.count <= TrialScope.textBytesMax } }
+
+  func encode(to writer: inout ByteWriter) {
+    writer.uint8(side.rawValue)
+    for text in [caller.namespace, caller.name, called.namespace, called.name] { writer.string(text) }
+  }
+
+  init(from reader: inout ByteReader) throws(ByteError) {
+    guard let side = Side(rawValue: try reader.uint8()) else { throw .malformed }
+    var texts: [String] = []
+    for _ in 0..<4 { texts.append(try reader.string(max: TrialScope.textBytesMax)) }
+    self.init(side, from: Party(namespace: texts[0], name: texts[1]), to: Party(namespace: texts[2], name: texts[3]))
+  }
 }
 
 extension RequestOutcome {
@@ -41,6 +64,11 @@ extension RequestOutcome {
   /// The status decides, whoever chose it: a new route may lead a trial node's calls to a policy of another node, and an
   /// application's own 403 are as frequent in the baseline.
   public var failsTrial: Bool { call == .refused || call.failure != nil }
+
+  /// A caller that has left has had no response.
+  public var answerInTrial: AnswerClass {
+    AnswerClass(status: responseCode, grpcStatus: grpcStatus, isFailed: failsTrial || call == .abandoned)
+  }
 }
 
 /// The calls that a change concerns. It chooses the trial nodes and says which requests count as evidence; all pairs are judged.
@@ -67,7 +95,7 @@ public struct TrialScope: Hashable, Sendable {
   }
 
   /// Of a DNS name.
-  private static let textBytesMax: Int = 253
+  fileprivate static let textBytesMax: Int = 253
 
   let patterns: [Pattern]
 

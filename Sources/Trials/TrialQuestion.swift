@@ -24,6 +24,8 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
     /// Only in `past`: the last 10 to 20 s, and the requests of the busier step among them.
     var latest: Tally?
     var pace: UInt32?
+    /// Nil from nodes before 0.3.0.
+    var answers: AnswerCounts?
   }
 
   /// The incarnation of the node's process.
@@ -35,9 +37,13 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
   /// Recent requests in the scope, by side, and all recent requests.
   var requests: [UInt64] = []
   var allRequests: UInt64 = 0
+  /// The pairs of the scope whose calls have worked recently. Nil from nodes before 0.3.0.
+  var pairs: [Count]?
   /// Since the node began to count for the trial; nil where it has not.
   var ageMilliseconds: UInt64?
   var steps: [[Count]] = []
+  /// Before the trial and at the end of each step, the requests that had been without a response for 10 to 20 s.
+  var unanswered: [UInt32]?
   /// The last ten minutes before the trial.
   var past: [Count]?
 
@@ -51,7 +57,7 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
       counts.filter { namespaces.contains(($0.pair.side == .received ? $0.pair.called : $0.pair.caller).namespace) }
     }
     var answer = self
-    (answer.steps, answer.past) = (steps.map(own), past.map(own))
+    (answer.steps, answer.past, answer.pairs) = (steps.map(own), past.map(own), pairs.map(own))
     return answer
   }
 }

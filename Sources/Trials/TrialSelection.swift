@@ -1,4 +1,5 @@
 import Consensus
+import Inspection
 import Primitives
 
 /// The trial nodes and their baseline, chosen by the nodes' recent requests.
@@ -9,6 +10,8 @@ public struct TrialSelection: Sendable {
 
   let lives: [NodeName: UInt64]
   let baseline: [NodeName: UInt64]
+  /// The pairs of the scope that no trial node has had.
+  private(set) var uncovered: [TrialPair] = []
 
   package init(lives: [NodeName: UInt64], baseline: [NodeName: UInt64]) {
     self.lives = lives
@@ -16,7 +19,7 @@ public struct TrialSelection: Sendable {
   }
 
   /// - Parameters:
-  ///   - named: the operator's choice; empty: a tenth of the nodes that the change concerns.
+  ///   - named: the operator's choice; empty: nodes for every pair that the change concerns.
   ///   - answers: to `TrialQuestion(about:)`.
   public init(named: [NodeName], among answers: [NodeName: TrialAnswer], _ control: ControlState) throws(Refusal) {
     for node in named {
@@ -36,6 +39,8 @@ public struct TrialSelection: Sendable {
       throw Refusal(reason: "a trial has at most \(TrialLimits.nodesMax) nodes")
     }
     lives = answers.filter { chosen.contains($0.key) }.mapValues(\.life)
+    let covered = Set(chosen.flatMap { answers[$0]?.pairs ?? [] }.map(\.pair))
+    uncovered = Set(answers.values.flatMap { $0.pairs ?? [] }.map(\.pair)).subtracting(covered).sorted()
     let others = answers.filter { !chosen.contains($0.key) }.sorted { a, b in
       (b.value.concerned, b.value.allRequests, a.key) < (a.value.concerned, a.value.allRequests, b.key)
     }
@@ -43,27 +48,51 @@ public struct TrialSelection: Sendable {
       uniqueKeysWithValues: others.prefix(TrialLimits.baselineNodesMax).map { ($0.key, $0.value.concerned) })
   }
 
-  /// A tenth for each side that has traffic, so that a change of routes and policies is tried at both ends.
+  /// Nodes for all pairs, and at least a tenth for each side that has traffic.
   private static func choose(among answers: [NodeName: TrialAnswer], _ control: ControlState) -> Set<NodeName> {
-    var chosen: Set<NodeName> = []
+    var chosen = cover(answers, preferring: ranked(answers.mapValues(\.concerned), control))
     for side in TrialPair.Side.allCases {
-      let requests = answers.mapValues { $0.requests(at: side) }.filter { $0.value > 0 }
-      guard !requests.isEmpty else { continue }
-      let median = requests.values.sorted()[requests.count / 2]
-      // A quiet node gives no evidence and the busiest does the most harm. A worker node could vouch for any change, and the
-      // cluster should not lose a role or a voter to one.
-      func rank(_ node: NodeName, _ count: UInt64) -> (Int, Int, Int, Int, UInt64, NodeName) {
-        (
-          count < median / 2 ? 1 : 0, control.rights.isWorker(node) ? 1 : 0,
-          control.roles[.configuration].holder == node ? 2 : control.roles[.discovery].holder == node ? 1 : 0,
-          control.configuration.isVoter(node) ? 1 : 0, max(count, median) - min(count, median), node
-        )
-      }
-      let missing = max(1, requests.count / 10) - chosen.count { requests[$0] != nil }
-      let ranked = requests.filter { !chosen.contains($0.key) }.sorted { rank($0.key, $0.value) < rank($1.key, $1.value) }
-      chosen.formUnion(ranked.prefix(max(0, min(missing, TrialLimits.nodesMax - chosen.count))).map(\.key))
+      let nodes = ranked(answers.mapValues { $0.requests(at: side) }, control)
+      let missing = max(1, nodes.count / 10) - nodes.count(where: chosen.contains)
+      chosen.formUnion(nodes.filter { !chosen.contains($0) }.prefix(max(0, min(missing, TrialLimits.nodesMax - chosen.count))))
     }
     return chosen
+  }
+
+  /// Takes the node with the most pairs that are still open, again and again. An earlier version does not say which pairs it has.
+  private static func cover(_ answers: [NodeName: TrialAnswer], preferring nodes: [NodeName]) -> Set<NodeName> {
+    var most: [TrialPair: UInt64] = [:]
+    for count in answers.values.flatMap({ $0.pairs ?? [] }) {
+      most[count.pair] = max(most[count.pair] ?? 0, count.tally.requests)
+    }
+    // A node that seldom sees a pair would not try it.
+    var open = nodes.map { node in
+      Set((answers[node]?.pairs ?? []).filter { $0.tally.requests >= (most[$0.pair] ?? 0) / 4 }.map(\.pair))
+    }
+    var chosen = Set(nodes.filter { answers[$0]?.pairs == nil }.prefix(TrialLimits.nodesMax))
+    while chosen.count < TrialLimits.nodesMax, let best = open.indices.max(by: { open[$0].count < open[$1].count }),
+      case let taken = open[best], !taken.isEmpty
+    {
+      chosen.insert(nodes[best])
+      for index in open.indices where !open[index].isEmpty { open[index].subtract(taken) }
+    }
+    return chosen
+  }
+
+  /// Those with requests. A quiet node gives no evidence and the busiest does the most harm. A worker node could vouch for any
+  /// change, and the cluster should not lose a role or a voter to one.
+  private static func ranked(_ all: [NodeName: UInt64], _ control: ControlState) -> [NodeName] {
+    let requests = all.filter { $0.value > 0 }
+    guard !requests.isEmpty else { return [] }
+    let median = requests.values.sorted()[requests.count / 2]
+    func rank(_ node: NodeName, _ count: UInt64) -> (Int, Int, Int, Int, UInt64, NodeName) {
+      (
+        count < median / 2 ? 1 : 0, control.rights.isWorker(node) ? 1 : 0,
+        control.roles[.configuration].holder == node ? 2 : control.roles[.discovery].holder == node ? 1 : 0,
+        control.configuration.isVoter(node) ? 1 : 0, max(count, median) - min(count, median), node
+      )
+    }
+    return requests.sorted { rank($0.key, $0.value) < rank($1.key, $1.value) }.map(\.key)
   }
 }
 

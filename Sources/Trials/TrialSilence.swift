@@ -45,7 +45,8 @@ struct TrialSilence: Sendable {
   }
 
   /// A quarter is enough, since `usual` errs on the high side.
-  private func hasMoved(_ pair: TrialPair) -> Bool {
+  func hasMoved(_ pair: TrialPair) -> Bool {
+    guard usual[pair] ?? 0 >= TrialLimits.busyRequestsMin else { return false }
     let siblings = Set(steps.flatMap { $0.keys }).filter { $0.isSibling(of: pair) }.sorted()
     var gain: Double = 0
     for sibling in siblings { gain += max(0, pace(of: sibling) - Double(usual[sibling] ?? 0)) }
@@ -56,6 +57,11 @@ struct TrialSilence: Sendable {
 extension TrialPair {
   /// Whether a change can turn the calls of one into those of the other: the end that counts them is the same.
   fileprivate func isSibling(of other: TrialPair) -> Bool {
-    self != other && side == other.side && (side == .received ? called == other.called : caller == other.caller)
+    self != other && countingEnd == other.countingEnd
+  }
+
+  /// The pair without the party that a change can replace.
+  var countingEnd: TrialPair {
+    side == .received ? TrialPair(side, from: Self.nowhere, to: called) : TrialPair(side, from: caller, to: Self.nowhere)
   }
 }

@@ -51,7 +51,8 @@ enum Controlled: CaseIterable {
     var change = AuxiliaryChange()
     change.puts = [record.put]
     return Scene(
-      component: ReleaseController(cluster: cluster, local: LocalReleases(), refreshSnapshot: {}, report: { _, _ in }),
+      component: ReleaseController(
+        cluster: cluster, local: LocalReleases(), refreshSnapshot: {}, countUnanswered: {}, report: { _, _ in }),
       begin: { try cluster.store(change) }, isDone: { ReleaseRecord.all(in: cluster.view.control).isEmpty })
   }
 

@@ -87,7 +87,7 @@ extension ProcessTests {
       (["drain", "-o", "xml"], "-o is table, json or yaml, not 'xml'"),
       (["start", "--threads", "0"], "--threads is a number from 1 to 256, not '0'"),
       (["token", "create", "--ttl", "99999999d"], "--ttl is at most 1000000h"),
-      (["rollout", "undo", "reviews", "--to", "v1"], "rollout abort has no --to\nsee: mesh-node rollout abort --help"),
+      (["rollout", "undo", "reviews", "--from", "v1"], "rollout undo has no --from\nsee: mesh-node rollout undo --help"),
       (["secret", "create", "generic", "a", "--from-literal", "a b=c"], "'a b' cannot be a key"),
       (["secret", "create", "generic", "a", "--from-literal=a=b", "--from-literal=a=c"], "the key 'a' is given twice"),
       (["secret", "create", "tls", "a", "--from-literal", "a=b"], "'secret create tls' has no option --from-literal"),

@@ -24,7 +24,8 @@ extension ProcessTests {
     /// The same, but the cluster of this test refuses them.
     private static let ofClusterRefused = [
       "services forget none", "rollback 999999", "trial", "trial status", "trial abort", "rollout start none --to v2",
-      "rollout promote none", "rollout abort none", "allow a none", "expose none a.example", "token revoke none",
+      "rollout promote none", "rollout abort none", "rollout undo none", "allow a none", "expose none a.example",
+      "token revoke none",
       "grant none --allow a", "forget none", "kubeconfig revoke none", "kubeconfig release none", "site invite Bad_",
       "site join DIR/rule.yaml", "site dial none a:1", "site remove none", "site domain Bad_", "ca use DIR/ca",
       "tap --status none",

@@ -35,7 +35,9 @@ GROUPS: tuple[Group, ...] = (
     # The case without traffic waits for ten minutes.
     Group("rollouts", ("releases_long", "trials_long"), ("-k", "not no_traffic"), lanes=2),
     Group("sites-long", ("sites_long",), ("--seed=1",), lanes=2),
+    Group("slow-lines", ("slow_lines", "deployment")),
     Group("systems", ("systems",)),
+    Group("verdicts", ("release_table", "trial_table"), lanes=2),
 )
 
 

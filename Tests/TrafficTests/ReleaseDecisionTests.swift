@@ -106,6 +106,21 @@ import Testing
     #expect(run.record.phase == .failed && run.message == "v2 has no healthy endpoint after 600 s")
   }
 
+  @Test func `the judge takes no step that the forecast is against`() throws {
+    var (good, bad) = (Run(), Run())
+    (good.facts.harmOfPromotion, bad.facts.harmOfRollback) = ("a route", "no endpoint")
+    try good.pass(40)
+    try bad.pass(10, fails: true)
+    #expect(good.message == "the promotion waits: a route" && bad.message.hasPrefix("the rollback waits: no endpoint"))
+    (good.facts.harmOfPromotion, bad.facts.harmOfRollback) = (nil, nil)
+    try good.decide()
+    try bad.decide()
+    #expect(good.record.phase == .succeeded && bad.record.phase == .failed)
+    bad.facts.selector["version"] = nil
+    try bad.pass(2)
+    #expect(bad.record.phase == .failed, "a selector that includes the failed version begins nothing")
+  }
+
   @Test func `another selector replaces a release, and the promoted one ends it`() throws {
     var run = Run()
     try run.pass(7)

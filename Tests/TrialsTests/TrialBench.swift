@@ -9,7 +9,8 @@ import Testing
 /// The cores of one trial over a log without faults. The first node is the trial node.
 struct TrialBench {
   static let key = RecordKey(group: "security.istio.io", kind: "AuthorizationPolicy", namespace: "default", name: "web")
-  static let scope = TrialScope([.init(.received, to: "default", "web"), .init(.sent, to: "default", "web")])
+  static let scope = TrialScope(
+    [.init(.received, to: "default", "web")] + ["web", "wrong", "next"].map { .init(.sent, to: "default", $0) })
   static let web = pair(.received, "web")
 
   let nodes: [NodeName]

@@ -1,4 +1,5 @@
 import Consensus
+import Inspection
 import Primitives
 import Telemetry
 import Testing
@@ -62,7 +63,8 @@ import Testing
       if traffic != "ends everywhere" || steps == 1 { $0.count(50, sent, on: [1, 2]) }
       if traffic == "moves" { $0.count(50, moved, on: [0]) }
     }
-    #expect(ruling.decision == (traffic == "vanishes" ? .drop : .promote))
+    #expect(ruling.decision == (traffic == "moves" ? .promote : .drop))
+    #expect(traffic != "ends everywhere" || ruling.reason.hasPrefix("not tried: default/client → default/web"))
     #expect(traffic != "vanishes" || ruling.reason.hasPrefix("not analyzed: default/client → default/web was busy on n1"))
   }
 
@@ -172,6 +174,49 @@ import Testing
     }
     let ruling = try bench.run(atMost: 2, healthy)
     #expect(ruling.decision == .drop && ruling.reason.contains(reason))
+  }
+
+  @Test func `a trial that ends in doubt, or with requests that hang, is not promoted`() throws {
+    var bench = try TrialBench()
+    try bench.begin(seconds: 40)
+    var hanging = bench
+    let doubted = try bench.run { bench in
+      bench.count(15, failed: 2, on: [0])
+      bench.count(15, on: [1])
+    }
+    #expect(
+      doubted.decision == .drop && doubted.reason.hasPrefix("inconclusive: default/client → default/web"), "\(doubted.reason)")
+    let ruling = try hanging.run { bench in
+      healthy(&bench)
+      bench.ledgers[0].closeSteps(unanswered: 9, at: bench.now + .seconds(10))
+    }
+    #expect(ruling.decision == .drop && ruling.reason.hasPrefix("36 requests on n1 have had no response"), "\(ruling.reason)")
+  }
+
+  @Test func `every pair gets a trial node, and one without is named`() throws {
+    var bench = try TrialBench(nodes: 4)
+    let other = TrialPair(.sent, from: .init(namespace: "default", name: "batch"), to: TrialBench.web.called)
+    bench.count(100, TrialBench.pair(.sent, "web"), on: [0, 1, 2])
+    bench.count(5, other, on: [3])
+    #expect(try bench.select().lives.count == 2 && bench.select().lives[bench.nodes[3]] != nil)
+    try bench.begin()
+    let ruling = try bench.run { $0.count(100, TrialBench.pair(.sent, "web"), on: [0, 1, 2]) }
+    #expect(ruling.decision == .drop && ruling.reason.hasPrefix("not tried: default/batch → default/web had no request on n1"))
+  }
+
+  @Test(
+    arguments: [(0, 50, "web", false), (0, 50, "wrong", false), (20, 20, "web", true), (0, 0, "next", true)]
+      as [(UInt64, UInt64, String, Bool)])
+  func `a change that turns 2xx into 4xx is dropped`(before: UInt64, after: UInt64, called: String, passes: Bool) throws {
+    var bench = try TrialBench(nodes: 1)
+    func count(_ rejections: UInt64, _ service: String, _ bench: inout TrialBench) {
+      let answers = AnswerCounts(successes: 50 - rejections, rejections: rejections)
+      bench.ledgers[0].count(Tally(requests: 50), answers, of: TrialBench.pair(.sent, service), at: bench.now)
+    }
+    count(before, "web", &bench)
+    try bench.begin()
+    let ruling = try bench.run { count(after, called, &$0) }
+    #expect(ruling.decision == (passes ? .promote : .drop) && (passes || ruling.reason.contains("got 4xx")), "\(ruling.reason)")
   }
 
   @Test func `a tenth of the nodes with traffic is chosen, neither the quietest nor the busiest`() throws {

@@ -42,7 +42,9 @@ struct AnalysisSource {
       imported[ExportedService.host(workload.service ?? "", in: workload.namespace), default: []].insert(
         Self.mapping(workload.labels))
     }
-    let services = snapshot.services.filter { $0.origin == .registration || $0.origin == .serviceImport }.sorted {
+    let services = snapshot.services.filter {
+      $0.origin == .registration || $0.origin == .serviceImport && ExportedService.wholeHost(of: $0.host) == nil
+    }.sorted {
       $0.precedes($1)
     }.map { document(of: $0, imported: imported[$0.host] ?? []) }
     return (snapshot.workloads.ofThisSite.map(Self.pod) + services).joined(separator: "---\n")
@@ -79,7 +81,7 @@ struct AnalysisSource {
     }
     let isImport: Bool = service.origin == .serviceImport && service.host.hasSuffix(ExportedService.suffix)
     let status: String =
-      "status: {site: '\(node.settings.cluster)', workloads: [\(imported.sorted().joined(separator: ", "))]}\n"
+      "status: {site: '\(node.cluster.siteName)', workloads: [\(imported.sorted().joined(separator: ", "))]}\n"
     return """
       apiVersion: \(isImport ? "multicluster.x-k8s.io/v1beta1" : "v1")
       kind: \(isImport ? "ServiceImport" : "Service")

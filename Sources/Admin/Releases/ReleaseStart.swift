@@ -38,12 +38,19 @@ struct ReleaseStart {
     var documents: [JSONValue] = []
     let promoted = release.primary.isEmpty ? selector : release.primary
     let primary = try self.primary(within: promoted)
+    let candidate = primary.merging([Self.label: request.to]) { $1 }
+    if primary != promoted, request.force != true,
+      let harm = SelectorForecast(of: service, in: control, workloads: workloads)
+        .harm(from: promoted, to: primary, named: primary[Self.label] ?? "", keeping: candidate)
+    {
+      throw invalid(
+        "\(service) has to select \(primary[Self.label] ?? "") alone, but \(harm); nothing was changed, and --force goes ahead")
+    }
     release.written = selector
     if primary != release.primary || stored == nil {
       release = Release(canary: release.canary, selector: primary)
       documents.append(document.setting(["spec", "selector"], to: .object(primary.mapValues { .string($0) })))
     }
-    let candidate = primary.merging([Self.label: request.to]) { $1 }
     if !release.phase.isUnderWay || release.candidate != candidate { release.begin(candidate, at: now) }
     let record = ReleaseRecord(service: service, release: release)
     let entry = ReleaseEntry(record, over: control)
@@ -51,8 +58,24 @@ struct ReleaseStart {
     return entry.change(writing: documents, author: "\(author): \(entry.event)")
   }
 
+  /// What the user may not expect.
+  var warnings: [String] {
+    var warnings: [String] = []
+    if !droppedVersions.isEmpty {
+      warnings.append(
+        "\(request.service) no longer selects \(droppedVersions.joined(separator: ", ")); to restore the selector, "
+          + "run: mesh-node rollback \(control.revision.number)")
+    }
+    if let last = ReleaseRecord(of: service, in: control)?.release, last.phase == .failed,
+      last.candidate[Self.label] == request.to
+    {
+      warnings.append("\(request.to) gets requests again, after its last release was rolled back: \(last.message)")
+    }
+    return warnings
+  }
+
   /// The running versions that stand behind the Service now, and are neither the old nor the new one.
-  var droppedVersions: [String] {
+  private var droppedVersions: [String] {
     guard let from = request.from else { return [] }
     let selector = ReleaseRecord(of: service, in: control)?.release.primary ?? ReleaseRecord.selector(of: service, in: control)
     return versions(behind: selector).subtracting([from]).sorted().map { $0.isEmpty ? "workloads without a version" : $0 }
@@ -85,8 +108,10 @@ struct ReleaseStart {
 
   private var impliedService: JSONValue? {
     guard let compiled else { return nil }
-    let ports = compiled.ports.map { port -> JSONValue in
-      JSONValue.object(["name": .string(port.name.isEmpty ? "port-\(port.number)" : port.name), "port": number(port.number)])
+    let ports = compiled.declaredPorts.map { port -> JSONValue in
+      // A name such as the default `http` would declare a protocol that nobody has stated.
+      let isNeutral = !port.name.isEmpty && (port.protocol != .auto || PortProtocol(portName: port.name, number: 0) == .auto)
+      return JSONValue.object(["name": .string(isNeutral ? port.name : "port-\(port.number)"), "port": number(port.number)])
         .setting(["appProtocol"], to: port.protocol == .auto ? nil : .string(port.protocol.rawValue))
     }
     return head(of: service).setting(["spec", "ports"], to: .array(ports))
@@ -113,7 +138,8 @@ struct ReleaseStart {
     }
     if let rate = request.successRate { set(metric: "request-success-rate", "min", "\(rate)") }
     if let most = request.durationMilliseconds { set(metric: "request-duration", "max", "\(most)") }
-    return canary
+    guard let count = request.minWorkloads else { return canary }
+    return canary.setting(["metadata", "annotations", CanaryCapacity.annotation], to: .string("\(count)"))
   }
 
   private func head(of key: ObjectKey) -> JSONValue {

@@ -11,6 +11,12 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
     public var requests: UInt64
     public var failures: UInt64
     public var slow: UInt64
+    /// Responses with 3xx and with 4xx that are no failures.
+    public var redirects: UInt64?
+    public var rejections: UInt64?
+    /// Until the response began; nil without one.
+    public var p50Milliseconds: Double?
+    public var p99Milliseconds: Double?
   }
 
   public var namespace: String
@@ -43,12 +49,20 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
   public var notes: [String]?
 
   public var isFailed: Bool { phase == "Failed" }
+
+  public func isOf(version: String) -> Bool { canary?.selector["version"] == version || canary?.name == version }
 }
 
 /// Names a Service that has a Canary, or the Canary.
 public struct ReleaseName: Codable, Sendable {
   public var namespace: String
   public var name: String
+  /// Refuses if the latest release is of another version.
+  public var to: String?
+  /// Takes the step although the forecast is against it.
+  public var force: Bool?
+  /// With an abort: a promoted release is taken back, too.
+  public var undo: Bool?
 
   public init(namespace: String, name: String) { (self.namespace, self.name) = (namespace, name) }
 }
@@ -66,6 +80,9 @@ public struct ReleaseRequest: Codable, Sendable {
   /// Percent.
   public var successRate: Double?
   public var durationMilliseconds: UInt64?
+  public var minWorkloads: UInt64?
+  /// Narrows the Service's selector although the forecast is against it.
+  public var force: Bool?
 
   public init(namespace: String, service: String, to: String) {
     (self.namespace, self.service, self.to) = (namespace, service, to)

@@ -59,27 +59,37 @@ struct Releases {
     let release = await current(record, view)
     let plan = record.plan(in: view.control)
     let sides = ServiceRelease(primary: release.baseline, candidate: release.candidate)
-    let workloads = ReleaseObserver.workloads(in: record.service.namespace, view)
+    let workloads = view.workloadRecords(in: record.service.namespace)
     let healthy = workloads.filter { $0.health == .healthy }.map { sides.side(of: $0, behind: record.service.name) }
     let weight = release.phase == .succeeded ? 100 : healthy.contains(.canary) ? release.weight : 0
     func side(_ side: ReleaseSide, _ name: String, _ selector: Release.Selector, _ tally: (Judge) -> Tally) -> ReleaseInfo.Side
     {
-      ReleaseInfo.Side(
+      let answers = side == .canary ? release.judges.regressions.candidate : release.judges.regressions.baseline
+      return ReleaseInfo.Side(
         name: name, selector: selector, weight: side == .canary ? weight : 100 - weight,
         healthyWorkloads: healthy.count { $0 == side }, requests: tally(release.judges.failures).requests,
-        failures: tally(release.judges.failures).failures, slow: tally(release.judges.slowness).failures)
+        failures: tally(release.judges.failures).failures, slow: tally(release.judges.slowness).failures,
+        redirects: answers.redirects, rejections: answers.rejections, p50Milliseconds: answers.durations.percentile(0.5),
+        p99Milliseconds: answers.durations.percentile(0.99))
     }
-    let isHalted = release.phase.isUnderWay && !view.quorum.isReachable
+    var message = release.message
     var notes: [String] = []
     if release.phase.isUnderWay {
-      notes = SubsetRoutes(of: record.service, release, workloads: workloads, in: view.control).notes
+      let forecast = SelectorForecast(of: record.service, in: view.control, workloads: workloads)
+      let harm = healthy.contains(.canary) ? forecast.harm(ofPromoting: release, workloadsMin: plan?.workloadsMin) : nil
+      notes = forecast.bypasses + (harm.map { ["the promotion will wait: \($0)"] } ?? [])
+      let judge = release.judges.failures
+      if let cause = forecast.bypasses.first, weight > 0, judge.candidate.requests == 0, judge.baseline.requests == 0 {
+        message += "; \(cause)"
+      }
+      if !view.quorum.isReachable { message = "nothing advances without a quorum; \(message)" }
     } else if let remedy = release.remedy(forSelector: ReleaseRecord.selector(of: record.service, in: view.control)) {
       notes = [remedy]
     }
     return ReleaseInfo(
       namespace: record.service.namespace, service: record.service.name, name: release.canary, phase: release.phase.rawValue,
       isUnderWay: release.phase.isUnderWay,
-      message: isHalted ? "nothing advances without a quorum; \(release.message)" : release.message,
+      message: message,
       primary: side(.primary, release.names.baseline, release.baseline, \.baseline),
       canary: release.candidate.isEmpty ? nil : side(.canary, release.names.candidate, release.candidate, \.candidate),
       weights: plan?.weights ?? [], doubt: release.judges.doubt, doubtMax: Judge.takeBackDoubt,
@@ -91,21 +101,19 @@ struct Releases {
   // MARK: Changing
 
   func start(_ request: ReleaseRequest) async throws -> ReleaseReply {
-    var dropped: [String] = []
+    var warnings: [String] = []
     var reply = try await write(ObjectKey(kind: .service, namespace: request.namespace, name: request.service)) { view in
       let snapshot = node.proxy.snapshot
       let index = snapshot?.firstService {
         $0.origin == .registration && $0.name == request.service && $0.namespace == request.namespace
       }
       let start = ReleaseStart(
-        request: request, control: view.control, workloads: ReleaseObserver.workloads(in: request.namespace, view),
+        request: request, control: view.control, workloads: view.workloadRecords(in: request.namespace),
         compiled: index.flatMap { snapshot?.services[$0] })
-      dropped = start.droppedVersions
+      warnings = start.warnings
       return try start.change(author: changes.author, at: node.clock.milliseconds())
     }
-    if !dropped.isEmpty {
-      reply.warnings.append("\(request.service) no longer selects \(dropped.joined(separator: ", ")), for subsets neither")
-    }
+    reply.warnings += warnings
     return reply
   }
 
@@ -118,22 +126,9 @@ struct Releases {
     }
     return try await write(service) { view in
       guard let record = ReleaseRecord(of: service, in: view.control) else { throw missing }
-      var release = await current(record, view)
-      guard release.phase.isUnderWay else {
-        throw AdminFailure(code: .invalid, message: "no release of \(record.id) is under way: it is \(release.phase.rawValue)")
-      }
-      let candidates = ReleaseObserver.candidates(of: ReleaseRecord(service: service, release: release), in: view)
-      guard !isPromoted || candidates.contains(where: { $0.health == .healthy }) else {
-        throw AdminFailure(code: .invalid, message: "\(release.names.candidate) has no healthy endpoint; nothing was changed")
-      }
-      let workloads = ReleaseObserver.workloads(in: service.namespace, view)
-      if isPromoted, let harm = SubsetRoutes(of: service, release, workloads: workloads, in: view.control).harmOfPromotion {
-        throw AdminFailure(code: .invalid, message: "\(harm); nothing was changed")
-      }
-      let reason = "\(isPromoted ? "promoted" : "aborted") by \(changes.author)"
-      release.end(isPromoted: isPromoted, because: reason, at: node.clock.milliseconds())
-      return ReleaseEntry(ReleaseRecord(service: service, release: release), over: view.control)
-        .endingChange(author: changes.author)
+      let step = ReleaseEnd(
+        request: name, record: ReleaseRecord(service: service, release: await current(record, view)), view: view)
+      return try step.change(isPromoted: isPromoted, author: changes.author, at: node.clock.milliseconds())
     }
   }
 

@@ -13,7 +13,7 @@ struct SiteDirectory {
     let exports: [ExportedService] = await node.snapshots.exports
     let (siteSnapshot, now): (SiteSnapshot, UInt64) = (node.snapshots.sites.current, node.clock.milliseconds())
     return SitesInfo(
-      site: node.settings.cluster.string, trustDomain: node.cluster.workloadDomains.current,
+      site: node.cluster.siteName.string, trustDomain: node.cluster.workloadDomains.current,
       borders: siteSnapshot.borders.sorted { $0.key < $1.key }.map {
         SitesInfo.Border(node: $0.string, address: $1.status.address?.description, isLive: $1.isLive)
       }, exports: exports.map { Self.info($0, isReachable: true) }, sites: siteSnapshot.sorted.map { Self.info($0, at: now) },

@@ -26,7 +26,7 @@ public struct SitePairing: Sendable {
     try await prepare(for: name)
     guard !siteSnapshot.addresses.isEmpty else { throw lackOfBorder("that listens", "\"HOST:15443\"") }
     let token: SiteToken = SiteToken(
-      host: node.settings.cluster, hostDomain: domain, addresses: siteSnapshot.addresses, invited: name,
+      host: node.cluster.siteName, hostDomain: domain, addresses: siteSnapshot.addresses, invited: name,
       guestExports: request.guestExports,
       secret: secureRandom(count: SiteLimits.keyBytes))
     var record: SiteRecord = SiteRecord(
@@ -65,6 +65,13 @@ public struct SitePairing: Sendable {
         if old.hasJoined { throw Self.known(token.host) }
       }
       let others: [String] = ledger.records.values.filter { $0.name != token.host }.compactMap(\.trustDomain)
+      if let holder = ledger.records.values.first(where: { $0.name != token.host && $0.trustDomain == token.hostDomain }) {
+        throw AdminFailure(
+          code: .conflict,
+          message: "site \(holder.name) has the trust domain \(token.hostDomain) here; if \(token.host) replaces it, run "
+            + "mesh-node site remove \(holder.name) first, and otherwise give \(token.host) another: mesh-node site domain NAME"
+        )
+      }
       guard DomainRule.allows(token.hostDomain, besides: taken.union(others)) else {
         throw AdminFailure(
           code: .conflict,
@@ -92,7 +99,7 @@ public struct SitePairing: Sendable {
       guard var record = ledger.records[name] else { throw Self.unknown(name) }
       guard !record.addresses.isEmpty else {
         throw AdminFailure(
-          code: .conflict, message: "site \(name) dials this one; there: mesh-node site dial \(node.settings.cluster) HOST:PORT"
+          code: .conflict, message: "site \(name) dials this one; there: mesh-node site dial \(node.cluster.siteName) HOST:PORT"
         )
       }
       let others: [BorderAddress] = Array(record.addresses.filter { $0 != address }.prefix(SiteLimits.addressesMax - 1))
@@ -143,7 +150,7 @@ public struct SitePairing: Sendable {
   // MARK: Checks
 
   private func prepare(for other: DNSLabel) async throws {
-    guard other != node.settings.cluster else {
+    guard other != node.cluster.siteName else {
       throw AdminFailure(
         code: .invalid, message: "\(other) is this site; two sites need different names, which are their \"cluster\"")
     }
@@ -157,7 +164,7 @@ public struct SitePairing: Sendable {
         code: .conflict,
         message:
           "a site needs a trust domain of its own, and this one has \(DomainRule.standard); calls and policies go on working after: "
-          + "mesh-node site domain \(node.settings.cluster).example")
+          + "mesh-node site domain \(node.cluster.siteName).example")
     }
   }
 
@@ -166,11 +173,11 @@ public struct SitePairing: Sendable {
       throw AdminFailure(
         code: .invalid, message: "the token is for the guest \(token.invited); on a host without a node: mesh-node join TOKEN")
     }
-    guard token.invited == node.settings.cluster, !token.addresses.isEmpty else {
+    guard token.invited == node.cluster.siteName, !token.addresses.isEmpty else {
       throw AdminFailure(
         code: .invalid,
         message:
-          "the token is for site \(token.invited), and this is \(node.settings.cluster); at \(token.host): mesh-node site invite \(node.settings.cluster)"
+          "the token is for site \(token.invited), and this is \(node.cluster.siteName); at \(token.host): mesh-node site invite \(node.cluster.siteName)"
       )
     }
   }

@@ -55,8 +55,9 @@ struct TrialHandlers {
     }
     let (validated, changed) = try await validate(request.change)
     guard !changed.isEmpty else { return TrialReport(change: validated) }
-    let trial = try await planner.plan(changed, seconds: request.seconds, on: named, over: control)
-    var report = TrialReport(change: validated, nodes: trial.nodes.map(\.string))
+    var trial = try await planner.plan(changed, seconds: request.seconds, on: named, over: control)
+    trial.allowsUntried = request.allowsUntried == true
+    var report = TrialReport(change: validated, nodes: trial.nodes.map(\.string), uncovered: trial.uncoveredText)
     if request.change.dryRun { return report }
     let entry = TrialRecords(control).begin(trial, by: changes.author, at: node.clock.milliseconds())
     guard try await node.configuration.write(entry, author: changes.author, deadline: .now + timeout) else {

@@ -8,6 +8,8 @@ public struct TrialRequest: Codable, Sendable {
   public var seconds: Int
   /// Empty: the mesh chooses.
   public var nodes: [String]
+  /// Promotes the change although some pairs that it concerns have had no request.
+  public var allowsUntried: Bool?
 
   public init(change: ApplyRequest, seconds: Int, nodes: [String]) {
     (self.change, self.seconds, self.nodes) = (change, seconds, nodes)
@@ -19,6 +21,8 @@ public struct TrialReport: Codable, Sendable {
   public var change: ApplyReport?
   /// The trial nodes, also of a dry run.
   public var nodes: [String] = []
+  /// Pairs that the change concerns and that no trial node has had recently.
+  public var uncovered: String?
   /// nil for a dry run, where nothing would change, and with `waitsFor`.
   public var trial: TrialInfo?
   /// Why the trial cannot begin yet: ask again.

@@ -17,6 +17,7 @@ package actor ReleaseController: NodeComponent {
   private let cluster: any ClusterAccess
   private let local: LocalReleases
   private let refreshSnapshot: @Sendable () async -> Void
+  private let countUnanswered: @Sendable () async -> Void
   private let observer: ReleaseObserver
   private let report: Report
   /// What each release was last judged on, and the nodes that have called its service.
@@ -33,11 +34,12 @@ package actor ReleaseController: NodeComponent {
 
   package init(
     cluster: any ClusterAccess, local: LocalReleases, refreshSnapshot: @escaping @Sendable () async -> Void,
-    report: @escaping Report
+    countUnanswered: @escaping @Sendable () async -> Void, report: @escaping Report
   ) {
     self.cluster = cluster
     self.local = local
     self.refreshSnapshot = refreshSnapshot
+    self.countUnanswered = countUnanswered
     self.report = report
     observer = ReleaseObserver(cluster)
   }
@@ -71,6 +73,7 @@ package actor ReleaseController: NodeComponent {
     }
     let step = CallSeriesSteps.step(at: cluster.clock.milliseconds()).number
     if let ended = exchange(&openStep, with: step), ended != step {
+      await countUnanswered()
       local.close(step: ended)
       let now = local.stopped.map(\.service)
       if exchange(&stopped, with: now) != now { await refreshSnapshot() }

@@ -48,6 +48,16 @@ public struct ReleaseEntry: Sendable {
       .change(writing: documents, author: "\(author): \(event)")
   }
 
+  /// The way back after a promotion, as a revision.
+  public func undoingChange(author: String) -> ConfigChange {
+    let selector = JSONValue.object(next.release.baseline.mapValues { .string($0) })
+    let documents = [
+      Self.document(next.canary, in: control).map(annotated),
+      Self.document(next.service, in: control)?.setting(["spec", "selector"], to: selector),
+    ]
+    return change(writing: documents.compactMap(\.self), author: "\(author): \(event)")
+  }
+
   /// `v2 rolled back`
   public var event: String {
     let release = next.release
@@ -67,8 +77,8 @@ public struct ReleaseEntry: Sendable {
 
   // MARK: The status
 
-  /// Whether the Canary lacks its status, as a new one does.
-  var lacksStatus: Bool { metadata["status"] == nil }
+  /// Whether the Canary lacks its status, as a new one does, or one whose release a rollback has undone.
+  var lacksStatus: Bool { metadata["status"]?["phase"]?.string != next.release.phase.rawValue }
 
   /// The auxiliary record of the Canary: the fields that only the Kubernetes API shows.
   private var metadata: JSONValue {

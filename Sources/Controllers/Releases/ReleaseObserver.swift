@@ -24,6 +24,10 @@ public struct ReleaseObserver: Sendable {
     guard record.release.phase.isUnderWay else { return ReleaseDecision(record.release, plan, facts) }
     facts.olderNodes = view.liveOlderNodes.map(\.string)
     facts.hasHealthyCandidate = Self.candidates(of: record, in: view).contains { $0.health == .healthy }
+    let forecast = SelectorForecast(
+      of: record.service, in: view.control, workloads: view.workloadRecords(in: record.service.namespace))
+    facts.harmOfPromotion = forecast.harm(ofPromoting: record.release, workloadsMin: plan.workloadsMin)?.description
+    facts.harmOfRollback = forecast.harm(ofAborting: record.release)?.description
     let question = ReleaseQuestion(service: record.service, began: record.release.began, after: record.release.judged)
     let asked = view.members.filter { $0.state.isLive && callers?.contains($0.name.string) != false }.map(\.name)
     let answers = await cluster.askProxies(of: asked, within: ReleaseLimits.answerTime) { _, proxy -> ReleaseReport? in
@@ -40,12 +44,8 @@ public struct ReleaseObserver: Sendable {
   /// The workloads that the candidate's selector selects.
   public static func candidates(of record: ReleaseRecord, in view: ClusterView) -> [WorkloadRecord] {
     let sides = record.sides
-    return workloads(in: record.service.namespace, view).filter { sides.side(of: $0, behind: record.service.name) == .canary }
-  }
-
-  public static func workloads(in namespace: String, _ view: ClusterView) -> [WorkloadRecord] {
-    view.registry.workloads(live: Set(view.aliveNodes)).filter { $0.row.namespace.string == namespace }.map {
-      WorkloadRecord($0, meshAddress: "", outboundPort: nil)
+    return view.workloadRecords(in: record.service.namespace).filter {
+      sides.side(of: $0, behind: record.service.name) == .canary
     }
   }
 
@@ -61,7 +61,10 @@ public struct ReleaseObserver: Sendable {
     }
     let kept: [PastRequest] = answers.values.flatMap(\.requests)
     let own = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
-    return own.filter { ($0.status / 100 != 4 || $0.status == 403) && Self.isPlain($0.id) }.max { $0.began < $1.began }?.id
+    let blamesStatus = release.judges.failures.doubt < Judge.stepDoubtMax
+    return own.filter { (blamesStatus || $0.status / 100 != 4 || $0.status == 403) && Self.isPlain($0.id) }.max {
+      $0.began < $1.began
+    }?.id
   }
 
   /// A client may choose the id, and people paste it into a shell.

@@ -25,7 +25,7 @@ struct BorderPlanner {
     _ seal: SecretSeal
   ) throws -> BorderPlan {
     var plan: BorderPlan = BorderPlan(
-      site: local.cluster, trustDomain: siteSnapshot.trustDomain, node: local.name,
+      site: SiteName.of(local.cluster, in: view.control), trustDomain: siteSnapshot.trustDomain, node: local.name,
       identity: try TLSIdentity(chain: holdings.node.chain, key: holdings.node.key), trust: holdings.trust)
     locate(view)
     plan.nodes = nodes

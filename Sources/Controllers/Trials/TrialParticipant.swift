@@ -82,14 +82,16 @@ package struct TrialParticipant: NodeComponent {
     guard trial.lives[node] == cluster.local.incarnation || trial.baseline[node] != nil else { return }
     let isTrialNode = trial.lives[node] != nil
     await traffic.catchUp()
+    let unanswered = await traffic.newlyUnansweredRequests()
     if isTrialNode { await refresh() }
-    counts.with { $0.attend(trial, on: node, at: $1) }
+    counts.with { $0.attend(trial, on: node, unanswered: unanswered, at: $1) }
     let deadline = ContinuousClock.now + .seconds(trial.seconds) + TrialLimits.grace
     if isTrialNode { await follow() }
     while !Task.isCancelled, let end = counts.with({ ledger, _ in ledger.nextStepEnd }) {
       try? await Task.sleep(for: end - EventLoop.monotonicNow())
       await traffic.catchUp()
-      counts.with { $0.closeSteps(at: $1) }
+      let unanswered = await traffic.newlyUnansweredRequests()
+      counts.with { $0.closeSteps(unanswered: unanswered, at: $1) }
     }
     if isTrialNode {
       try? await Task.sleep(until: deadline)

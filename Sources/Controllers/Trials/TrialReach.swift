@@ -2,6 +2,7 @@ import Membership
 import MeshActors
 import MeshObjects
 import Primitives
+import SnapshotModel
 import Trials
 
 /// Finds the calls that an object concerns: callers for routes, the called for policies, gateways for Gateways.
@@ -32,13 +33,19 @@ struct TrialReach {
       let gateways = spec["gateways"]?.array?.compactMap(\.string) ?? []
       let sides = sides(mesh: gateways.isEmpty || gateways.contains("mesh"), gateways: gateways.contains { $0 != "mesh" })
       let routes = ["http", "tcp", "tls"].flatMap { spec[$0]?.array ?? [] }.flatMap { $0["route"]?.array ?? [] }
+      // Until the change, a workload's calls to a host lead to that host.
       return calls(at: sides, to: routes.compactMap { $0["destination"]?["host"]?.string }, in: namespace)
+        + calls(at: sides.filter { $0 == .sent }, to: spec["hosts"]?.array?.compactMap(\.string) ?? [], in: namespace)
     case .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute:
       let kinds = spec["parentRefs"]?.array?.map { $0["kind"]?.string ?? "Gateway" } ?? []
       let sides = sides(mesh: kinds.contains { $0.hasPrefix("Service") }, gateways: kinds.contains { !$0.hasPrefix("Service") })
       let backends = (spec["rules"]?.array ?? []).flatMap { $0["backendRefs"]?.array ?? [] }
-      let hosts = backends.map { "\($0["name"]?.string ?? "*").\($0["namespace"]?.string ?? namespace).svc." }
-      return calls(at: sides, to: hosts, in: namespace)
+      func host(_ reference: JSONValue) -> String {
+        "\(reference["name"]?.string ?? "*").\(reference["namespace"]?.string ?? namespace).svc."
+      }
+      let parents = (spec["parentRefs"]?.array ?? []).filter { $0["kind"]?.string == "Service" }
+      return calls(at: sides, to: backends.map(host), in: namespace)
+        + calls(at: parents.isEmpty ? [] : [.sent], to: parents.map(host), in: namespace)
     case .destinationRule: return calls(at: [.sent, .gateway], to: [spec["host"]?.string ?? "*"], in: namespace)
     case .serviceEntry:
       return calls(at: [.sent, .gateway], to: spec["hosts"]?.array?.compactMap(\.string) ?? [], in: namespace)
@@ -55,7 +62,7 @@ struct TrialReach {
   private func calls(at sides: [TrialPair.Side], to hosts: [String], in namespace: String) -> [Pattern] {
     sides.flatMap { side in
       (hosts.isEmpty ? ["*"] : hosts).map { host in
-        let labels = host.split(separator: ".").map(String.init)
+        let labels = (ExportedService.wholeHost(of: host) ?? host).split(separator: ".").map(String.init)
         if host.contains("*") { return Pattern(side) }
         if labels.count == 1 { return Pattern(side, to: namespace, host) }
         return labels.count > 2 && labels[2] == "svc" ? Pattern(side, to: labels[1], labels[0]) : Pattern(side, host)

@@ -99,9 +99,9 @@ extension EnvoyResources {
     guard let index = reference(common.upstreamCluster)?.index, let release = snapshot.clusters[index].release else { return }
     let id = common.upstreamRemoteAddress.envoyInternalAddress.endpointId
     guard let side = snapshot.clusters[index].endpoints.first(where: { $0.mesh?.endpointID == id })?.side else { return }
-    let isFailed = CallOutcome.failsRelease(
-      status: UInt16(clamping: entry.response.responseCode ?? 0), flags: Self.flags(common.responseFlags))
-    release.count(side, isFailed: isFailed, duration: common.duration)
+    let answer = AnswerClass(
+      ofAttempt: UInt16(clamping: entry.response.responseCode ?? 0), flags: Self.flags(common.responseFlags))
+    release.count(side, answer, duration: common.duration)
   }
 
   private func side(_ common: V3.AccessLogCommon) -> ReportedCall.Side? {

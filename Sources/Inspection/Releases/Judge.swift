@@ -70,6 +70,10 @@ public struct Judge: Hashable, Sendable, Codable {
   /// High only if the candidate is worse than both baseline and limit: an outage that hits both sides is no fault of a release.
   public var doubt: Double { min(sums.map(\.worse).max() ?? 0, sums.map(\.over).max() ?? 0) }
 
+  mutating func limitDoubt(to most: Double) {
+    sums = sums.map { Sums(worse: min($0.worse, most), over: min($0.over, most)) }
+  }
+
   func encode(to writer: inout ByteWriter) {
     for sum in sums.flatMap({ [$0.worse, $0.over] }) { writer.uint64(sum.bitPattern) }
     for count in [candidate, baseline].flatMap({ [$0.requests, $0.failures] }) { writer.varint(count) }

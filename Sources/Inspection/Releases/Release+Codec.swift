@@ -9,6 +9,7 @@ extension Release {
     for judge in [judges.failures, judges.slowness] { judge.encode(to: &writer) }
     writer.map(callers) { $0.varint($1) }
     writer.varint(isReverted ? UInt64(1) : UInt64(0))
+    judges.regressions.encode(to: &writer)
     return writer.bytes
   }
 
@@ -33,6 +34,7 @@ extension Release {
       callers[node] = try reader.varint()
     }
     if reader.remaining > 0 { isReverted = try reader.varint() != 0 }
+    if reader.remaining > 0 { judges.regressions = try RegressionJudges(from: &reader) }
   }
 }
 

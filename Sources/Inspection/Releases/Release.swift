@@ -85,6 +85,28 @@ public struct Release: Hashable, Sendable {
     return release
   }
 
+  /// What a change of the Service's selector does.
+  public enum SelectorEffect: Sendable {
+    case nothing
+    /// There is no selector to compare with.
+    case resets
+    /// It is the promoted one.
+    case returns
+    /// It is wider than the promoted or the failed one, as the selector in files is after `rollout start`. A release would give
+    /// requests to old and failed versions, so none begins.
+    case isHeldBack
+    case begins
+  }
+
+  public func effect(of selector: Selector) -> SelectorEffect {
+    guard selector != written else { return .nothing }
+    if selector.isEmpty || primary.isEmpty { return .resets }
+    if selector == primary { return .returns }
+    if selector == candidate { return phase.isUnderWay ? .nothing : .begins }
+    func includes(_ other: Selector) -> Bool { selector.allSatisfy { other[$0.key] == $0.value } }
+    return includes(primary) || phase == .failed && includes(candidate) ? .isHeldBack : .begins
+  }
+
   // MARK: Transitions
 
   /// Replaces a release that is under way.
@@ -100,6 +122,12 @@ public struct Release: Hashable, Sendable {
     unhealthySince = nil
     move(to: isPromoted ? .succeeded : .failed, weight: 0, at: now)
     message = reason
+  }
+
+  /// Gives all requests back to the version that a promotion has replaced. The Service has to select that in the same entry.
+  public mutating func undo(because reason: String, at now: UInt64) {
+    end(isPromoted: false, because: reason, at: now)
+    written = baseline
   }
 
   mutating func move(to phase: Phase, weight: Int, at now: UInt64) { (self.phase, self.weight, changed) = (phase, weight, now) }

@@ -9,6 +9,9 @@ public struct ReleaseDecision: Sendable {
     /// The Service's; empty where there is none.
     public var selector: Release.Selector
     public var hasHealthyCandidate: Bool = true
+    /// What the forecast has against a promotion, and against going back.
+    public var harmOfPromotion: String?
+    public var harmOfRollback: String?
     /// By node; the steps after `Release.judged`.
     public var reports: [String: ReleaseReport] = [:]
     /// Members that were asked and have not answered.
@@ -46,16 +49,16 @@ public struct ReleaseDecision: Sendable {
 
   private mutating func followSelector() {
     let selector = facts.selector
-    guard selector != release.written else { return }
+    let effect = release.effect(of: selector)
     release.written = selector
-    if selector.isEmpty || release.primary.isEmpty {
-      release = Release(canary: release.canary, selector: selector)
-    } else if selector == release.primary {
+    switch effect {
+    case .nothing, .isHeldBack: break
+    case .resets: release = Release(canary: release.canary, selector: selector)
+    case .begins: release.begin(selector, at: facts.now)
+    case .returns:
       release.isReverted = release.phase == .failed
       guard release.phase.isUnderWay else { return }
       release.end(isPromoted: false, because: "the Service selects \(release.names.baseline) again", at: facts.now)
-    } else if selector != release.candidate || !release.phase.isUnderWay {
-      release.begin(selector, at: facts.now)
     }
   }
 
@@ -76,10 +79,12 @@ public struct ReleaseDecision: Sendable {
 
   private mutating func judge() {
     let verdict = verdict
-    if verdict.decision == .takeBack { return release.end(isPromoted: false, because: verdict.sentence, at: facts.now) }
-    if let stopped = weighty(Set(facts.reports.filter(\.value.hasStopped).keys)) {
-      let reason = "\(stopped) stopped calling \(release.names.candidate) because of its failures there; \(verdict.sentence)"
-      return release.end(isPromoted: false, because: reason, at: facts.now)
+    let stopped = weighty(Set(facts.reports.filter(\.value.hasStopped).keys)).map {
+      "\($0) stopped calling \(release.names.candidate) because of its failures there; \(verdict.sentence)"
+    }
+    if let reason = verdict.decision == .takeBack ? verdict.sentence : stopped {
+      guard let harm = facts.harmOfRollback else { return release.end(isPromoted: false, because: reason, at: facts.now) }
+      return release.message = "the rollback waits: \(harm); \(reason)"
     }
     if let reason = reasonToHold {
       if release.phase != .waiting { release.move(to: .waiting, weight: release.weight, at: facts.now) }
@@ -87,7 +92,7 @@ public struct ReleaseDecision: Sendable {
       return
     }
     guard facts.hasHealthyCandidate else { return awaitEndpoint() }
-    if plan.skipsAnalysis { return release.end(isPromoted: true, because: "the analysis was skipped", at: facts.now) }
+    if plan.skipsAnalysis { return promote(because: "the analysis was skipped") }
     if release.phase == .waiting || release.unhealthySince != nil {
       release.unhealthySince = nil
       return raise(to: max(release.weight, plan.weights[0]))
@@ -97,8 +102,13 @@ public struct ReleaseDecision: Sendable {
     } else if let next = plan.weights.first(where: { $0 > release.weight }) {
       raise(to: next)
     } else {
-      release.end(isPromoted: true, because: verdict.sentence, at: facts.now)
+      promote(because: verdict.sentence)
     }
+  }
+
+  private mutating func promote(because reason: String) {
+    guard let harm = facts.harmOfPromotion else { return release.end(isPromoted: true, because: reason, at: facts.now) }
+    (release.message, release.unhealthySince) = ("the promotion waits: \(harm)", nil)
   }
 
   private mutating func raise(to weight: Int) {
@@ -115,17 +125,7 @@ public struct ReleaseDecision: Sendable {
     (release.unhealthySince, release.message) = (since, "\(lack), and gets no requests")
   }
 
-  /// Of the metric with the greater doubt.
-  private var verdict: Verdict {
-    let (names, judges) = (release.names, release.judges)
-    var words = Verdict.Words(candidate: names.candidate, baseline: names.baseline)
-    let needed = plan.requestsNeeded(at: release.weight)
-    guard let limit = plan.slowAfter, judges.slowness.doubt > judges.failures.doubt else {
-      return judges.failures.verdict(needing: needed, words)
-    }
-    words.failed = "took more than \(Int(limit / .milliseconds(1))) ms"
-    return judges.slowness.verdict(needing: needed, words)
-  }
+  private var verdict: Verdict { release.judges.verdict(at: release.weight, plan, release.names) }
 
   private var reasonToHold: String? {
     if plan.isSuspended { return "the Canary is suspended" }

@@ -10,6 +10,8 @@ public struct ReleasePlan: Hashable, Sendable {
   public var slowAfter: Duration?
   /// How long the canary may be without a healthy endpoint.
   public var deadline: Duration = .seconds(600)
+  /// The healthy workloads that a promotion needs; nil: as many as the baseline has.
+  public var workloadsMin: Int?
   public var skipsAnalysis: Bool = false
   public var isSuspended: Bool = false
 

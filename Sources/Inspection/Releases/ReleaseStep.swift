@@ -1,12 +1,24 @@
+import SnapshotModel
+
 /// The attempts that callers made at both sides of a release in one step of `CallSeriesSteps`.
 public struct ReleaseStep: Hashable, Sendable, Codable {
   public struct Side: Hashable, Sendable, Codable {
     public var attempts: UInt32
     public var failed: UInt32
     public var slow: UInt32
+    /// Nil from nodes before 0.3.0.
+    public var answers: AnswerCounts?
 
-    public init(attempts: UInt32 = 0, failed: UInt32 = 0, slow: UInt32 = 0) {
-      (self.attempts, self.failed, self.slow) = (attempts, failed, slow)
+    public init(attempts: UInt32 = 0, failed: UInt32 = 0, slow: UInt32 = 0, answers: AnswerCounts? = nil) {
+      (self.attempts, self.failed, self.slow, self.answers) = (attempts, failed, slow, answers)
+    }
+
+    public init(_ counts: ReleaseCounts.Side) {
+      let (redirects, rejections) = (UInt64(counts.redirects), UInt64(counts.rejections))
+      let answers = AnswerCounts(
+        successes: UInt64(counts.attempts &- counts.failed &- counts.redirects &- counts.rejections), redirects: redirects,
+        rejections: rejections, durations: DurationCounts(counts.durations))
+      self.init(attempts: counts.attempts, failed: counts.failed, slow: counts.slow, answers: answers)
     }
 
     var failures: Tally { Tally(requests: UInt64(attempts), failures: UInt64(failed)) }
@@ -14,7 +26,10 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
 
     fileprivate mutating func add(_ other: Side) {
       func sum(_ a: UInt32, _ b: UInt32) -> UInt32 { UInt32(clamping: UInt64(a) + UInt64(b)) }
-      self = Side(attempts: sum(attempts, other.attempts), failed: sum(failed, other.failed), slow: sum(slow, other.slow))
+      (attempts, failed, slow) = (sum(attempts, other.attempts), sum(failed, other.failed), sum(slow, other.slow))
+      var all = answers ?? AnswerCounts()
+      all.add(other.answers ?? AnswerCounts())
+      answers = all
     }
   }
 
@@ -34,10 +49,11 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
   }
 }
 
-/// The judges of a release's two metrics.
+/// The judges of a release's two metrics, and of its comparison with the baseline.
 public struct ReleaseJudges: Hashable, Sendable, Codable {
   public private(set) var failures: Judge = Judge()
   public private(set) var slowness: Judge = Judge()
+  public internal(set) var regressions: RegressionJudges = RegressionJudges()
 
   public init() {}
 
@@ -46,9 +62,12 @@ public struct ReleaseJudges: Hashable, Sendable, Codable {
   public mutating func observe(_ step: ReleaseStep, failureLimit: Double) {
     failures.observe(candidate: step.canary.failures, baseline: step.primary.failures, limit: failureLimit)
     slowness.observe(candidate: step.canary.slowness, baseline: step.primary.slowness)
+    regressions.observe(candidate: step.canary.answers ?? AnswerCounts(), baseline: step.primary.answers ?? AnswerCounts())
   }
 
-  public var doubt: Double { max(failures.doubt, slowness.doubt) }
+  public var doubt: Double { max(failures.doubt, slowness.doubt, regressions.doubt) }
+
+  var takesBack: Bool { max(failures.doubt, slowness.doubt) >= Judge.takeBackDoubt || regressions.objection?.takesBack == true }
 }
 
 /// What one node has counted for one release.
@@ -77,7 +96,7 @@ public struct ReleaseCounters: Sendable {
     guard step.attempts > 0 else { return }
     report.steps = report.steps.suffix(CallSeriesSteps.count - 1) + [step]
     judges.observe(step, failureLimit: failureLimit)
-    if judges.doubt >= Judge.takeBackDoubt { report.hasStopped = true }
+    if judges.takesBack { report.hasStopped = true }
   }
 
   /// At a new weight: the counts of all nodes outweigh those of one.

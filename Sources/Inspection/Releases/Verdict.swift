@@ -39,3 +39,33 @@ extension Judge {
     return Verdict(.goOn, counts)
   }
 }
+
+extension ReleaseJudges {
+  func verdict(at weight: Int, _ plan: ReleasePlan, _ names: (baseline: String, candidate: String)) -> Verdict {
+    let (place, otherPlace) = ("on \(names.candidate)", "on \(names.baseline)")
+    var verdict = verdictOfLimits(at: weight, plan, names)
+    if let (regression, takesBack) = regressions.objection, verdict.decision != .takeBack {
+      let counts = regression.sentence(regressions.candidate, place, beside: regressions.baseline, otherPlace)
+      let advice = regression == .slowness ? "; if that is expected, give it a --max-duration" : ""
+      // A limit of the user's says how slow is too slow.
+      if regression != .slowness || plan.slowAfter == nil {
+        verdict = takesBack ? Verdict(.takeBack, counts) : Verdict(.wait, "inconclusive: \(counts)\(advice)")
+      }
+    }
+    // A baseline that fails as much, or has no endpoint, is no reason to promote.
+    if verdict.decision == .goOn, failures.candidate.failures > failures.candidate.requests / 2 {
+      verdict = Verdict(.wait, "most requests fail: \(verdict.sentence)")
+    }
+    verdict.sentence += regressions.candidate.latency(place, beside: regressions.baseline, otherPlace)
+    return verdict
+  }
+
+  /// Of the metric with the greater doubt.
+  private func verdictOfLimits(at weight: Int, _ plan: ReleasePlan, _ names: (baseline: String, candidate: String)) -> Verdict {
+    var words = Verdict.Words(candidate: names.candidate, baseline: names.baseline)
+    let needed = plan.requestsNeeded(at: weight)
+    guard let limit = plan.slowAfter, slowness.doubt > failures.doubt else { return failures.verdict(needing: needed, words) }
+    words.failed = "took more than \(Int(limit / .milliseconds(1))) ms"
+    return slowness.verdict(needing: needed, words)
+  }
+}

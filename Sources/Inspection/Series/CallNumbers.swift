@@ -24,6 +24,9 @@ public struct DurationCounts: Hashable, Sendable {
     return (first..<buckets.count).reduce(0) { $0 &+ UInt64(buckets[$1]) }
   }
 
+  /// Without the empty buckets at the end.
+  var counts: [UInt64] { (0..<((buckets.indices.last { buckets[$0] > 0 } ?? -1) + 1)).map { UInt64(buckets[$0]) } }
+
   public mutating func add(_ other: DurationCounts) {
     for index in buckets.indices { buckets[index] &+= other.buckets[index] }
   }
@@ -47,6 +50,11 @@ public struct DurationCounts: Hashable, Sendable {
     }
     return bounds.last
   }
+}
+
+extension DurationCounts: Codable {
+  public init(from decoder: any Decoder) throws { self.init(try [UInt64](from: decoder)) }
+  public func encode(to encoder: any Encoder) throws { try counts.encode(to: encoder) }
 }
 
 /// The counts of some requests. For TCP, the connections that were opened and those that failed.

@@ -100,7 +100,10 @@ public distributed actor ConfigActor: MeshActor {
     let base = pending.base(cluster.view.control)
     var awaitsVersions = false
     let admission = CrashWatch.excusing("validating a change") {
-      CanaryAdmission(decide(change, on: base, reusing: served), of: change, on: base) {
+      CanaryAdmission(decide(change, on: base, reusing: served), of: change, on: base, at: cluster.clock.milliseconds()) {
+        [cluster] in
+        cluster.view.workloadRecords(in: $0)
+      } view: {
         let view = cluster.view
         awaitsVersions = awaitsVersions || view.awaitsEntries(forCommandVersion: MeshRecords.commandVersion)
         return view

@@ -3,6 +3,7 @@ import Consensus
 import Inspection
 import MeshObjects
 import Primitives
+import SnapshotModel
 
 /// Makes and removes the records of releases in the entry that writes their Canaries. A record that came later would leave a moment in
 /// which a new selector gets all requests.
@@ -13,8 +14,47 @@ struct CanaryAdmission {
   private let control: ControlState
   private var findings: [Finding] = []
 
-  init(_ decided: ConfigurationDecision, of change: ConfigChange, on control: ControlState, view: () -> ClusterView) {
+  /// - Parameters:
+  ///   - now: in milliseconds since 1970.
+  ///   - workloads: those of a namespace.
+  init(
+    _ decided: ConfigurationDecision, of change: ConfigChange, on control: ControlState, at now: UInt64,
+    workloads: @escaping (String) -> [WorkloadRecord], view: () -> ClusterView
+  ) {
     (decision, auxiliary, self.control) = (decided, change.auxiliary, control)
+    admitCanaries(view)
+    var selectors = SelectorChanges(decided, on: control, workloads: workloads)
+    for put in decided.puts where put.key.isOf(.service) && decided.reply.isAccepted {
+      follow(put, of: change, at: now, &selectors)
+    }
+    let routes = decided.puts.filter { $0.key.isOf(.virtualService) }
+    let records =
+      routes.isEmpty
+      ? [] : ReleaseRecord.all(in: control).filter { record in !decided.deletes.contains(RecordKey(record.canary)) }
+    for put in routes where !records.isEmpty { findings += selectors.findings(ofRoutes: put, records) }
+    conclude(isStrict: { if case .apply(_, isStrict: true) = change.operation { true } else { false } }())
+  }
+
+  /// A rollback to the selector from before a promotion takes effect at once. By `apply` it may mean a new build under an old name.
+  private mutating func follow(_ put: ObjectPut, of change: ConfigChange, at now: UInt64, _ selectors: inout SelectorChanges) {
+    let service = ObjectKey(kind: .service, namespace: put.key.namespace, name: put.key.name)
+    let key = ReleaseRecord.key(of: service)
+    // `rollout` and the judge have asked the forecast themselves.
+    guard change.auxiliary?.puts.contains(where: { $0.key == key }) != true, let selector = put.spec?.selector else { return }
+    let written = auxiliary?.puts.first { $0.key == key }.flatMap { try? Release(decoding: $0.bytes) }
+    let release = auxiliary?.deletes.contains(key) == true ? nil : written ?? ReleaseRecord(of: service, in: control)?.release
+    if case .rollBack = change.operation, var release, written == nil, release.phase == .succeeded,
+      selector == release.baseline,
+      let forecast = selectors.forecast(of: service), forecast.harm(ofUndoing: release) == nil
+    {
+      release.undo(because: "undone by a rollback of \(change.author)", at: now)
+      return edit(key) { $0.puts.append(ReleaseRecord(service: service, release: release).put) }
+    }
+    findings += selectors.findings(of: service, selecting: selector, release)
+  }
+
+  private mutating func admitCanaries(_ view: () -> ClusterView) {
+    let decided = decision
     let canaries = decided.puts.filter { $0.key.isOf(.canary) }
     let hasRecords = !control.auxiliary.mesh[ReleaseRecord.kind].isEmpty
     guard hasRecords || !canaries.isEmpty else { return }
@@ -37,7 +77,6 @@ struct CanaryAdmission {
     }
     for record in ended where owners[record.service] == nil { remove(record) }
     for put in decided.puts where put.key.isOf(.service) { guardSelector(put, view) }
-    conclude()
   }
 
   /// - Parameter former: of a Canary that this one replaces.
@@ -64,12 +103,19 @@ struct CanaryAdmission {
   private mutating func remove(_ record: ReleaseRecord) {
     edit(record.key) { $0.deletes.append(record.key) }
     let selector = selector(of: record.service)
-    guard !selector.isEmpty, selector != record.release.primary else { return }
+    // Without its Service, all workloads of that name get requests.
+    let isImplied = decision.deletes.contains(RecordKey(record.service)) && !record.release.candidate.isEmpty
+    guard isImplied || !selector.isEmpty && selector != record.release.primary else { return }
+    let (old, new) = record.release.names
     findings.append(
       Finding(
         severity: .warning, code: Finding.Code.schemaWarning, object: record.canary.description,
-        reason: "without it, all requests go by the selector of \(record.service), which was not promoted",
-        hint: "let the Service select \(record.release.names.baseline) again"))
+        reason: isImplied
+          ? "without it and \(record.service), every running version gets requests, \(old) and \(new) alike"
+          : "without it, all requests go by the selector of \(record.service), which was not promoted",
+        hint: isImplied
+          ? "stop the version that should get none"
+          : "let the Service select \(record.release.phase == .succeeded ? new : old) again"))
   }
 
   /// An older node would send all its requests to the new selector at once.
@@ -108,12 +154,12 @@ struct CanaryAdmission {
     findings.append(Finding(severity: .error, code: Finding.Code.schema, object: object, reason: reason, hint: hint))
   }
 
-  private mutating func conclude() {
+  private mutating func conclude(isStrict: Bool) {
     if auxiliary?.isWithinLimits == false { refuse("", "too many Canaries for one change", hint: "apply it in several parts") }
     guard !findings.isEmpty else { return }
     var reply = decision.reply
     reply.findings += findings
-    reply.isAccepted = !findings.contains { $0.severity == .error }
+    reply.isAccepted = reply.isAccepted && !findings.contains { $0.severity >= (isStrict ? .warning : .error) }
     decision = ConfigurationDecision(puts: decision.puts, deletes: decision.deletes, reply: reply)
   }
 }

@@ -34,11 +34,9 @@ public final class LocalReleases: Sendable {
     mutating func close(step: UInt64) {
       guard step != closed, let plan else { return }
       closed = step
-      let (canary, primary) = (counts.take(.canary), counts.take(.primary))
       ledger.close(
         ReleaseStep(
-          number: step, canary: ReleaseStep.Side(attempts: canary.attempts, failed: canary.failed, slow: canary.slow),
-          primary: ReleaseStep.Side(attempts: primary.attempts, failed: primary.failed, slow: primary.slow)),
+          number: step, canary: ReleaseStep.Side(counts.take(.canary)), primary: ReleaseStep.Side(counts.take(.primary))),
         failureLimit: plan.failureLimit)
     }
   }

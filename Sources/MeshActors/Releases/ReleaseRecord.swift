@@ -47,14 +47,15 @@ public struct ReleaseRecord: Sendable {
 
   /// nil where the Canary is gone, or of a later version.
   public func plan(in control: ControlState) -> ReleasePlan? {
-    guard case .canary(let written)? = control.objects[RecordKey(canary)]?.spec, written.service == service.name else {
-      return nil
-    }
+    guard let object = control.objects[RecordKey(canary)].flatMap({ try? MeshObject.decode(canonical: $0.bytes) }),
+      case .canary(let written) = object.spec, written.service == service.name
+    else { return nil }
     var plan = ReleasePlan(weights: written.analysis.weights, interval: written.analysis.interval)
     (plan.failureLimit, plan.slowAfter) = ((100 - written.analysis.successRate) / 100, written.analysis.duration)
     (plan.deadline, plan.skipsAnalysis, plan.isSuspended) = (
       written.progressDeadline, written.skipsAnalysis, written.isSuspended
     )
+    plan.workloadsMin = CanaryCapacity.workloads(in: object.meta)
     return plan
   }
 

@@ -276,6 +276,7 @@ public actor SnapshotPublisher {
     crashWatch?.roundBegan(with: control, isTrial: trialFeed.served != nil)
     let domains: WorkloadDomains = WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain)
     compiler.use(trustDomain: domains.current, aliases: domains.others)
+    compiler.use(site: SiteName.of(cluster.local.cluster, in: control))
     if siteFeed.follow(control) { contexts.sites = siteFeed.bundles }
     feed(control, (followed?.control ?? view.control).rights)
     HostRoots.inForce = confinedFeed.rules.roots

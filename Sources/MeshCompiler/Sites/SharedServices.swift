@@ -13,7 +13,14 @@ struct SharedServices {
     let localPorts: Int
     /// No site but guests has the service, so calls to them are no failover.
     let isOfGuests: Bool
+    /// Set for the part of one site, which has a host of its own.
+    var onlySite: DNSLabel?
+    var ownSite: DNSLabel?
   }
+
+  var ownSite: DNSLabel?
+  /// The hosts of the sites' parts that the catalog has.
+  private var parts: [Name: [ServiceID]] = [:]
 
   private(set) var exported: Set<Name> = []
   /// In the order of the sites' names.
@@ -30,7 +37,7 @@ struct SharedServices {
 
   mutating func set(_ name: Name, importedFrom sites: [ImportedService]) {
     let isAlike: Bool = sites.elementsEqual(imported[name] ?? []) {
-      $0.site.relation == $1.site.relation && $0.service.ports == $1.service.ports
+      $0.site.name == $1.site.name && $0.site.relation == $1.site.relation && $0.service.ports == $1.service.ports
     }
     if !isAlike { stale.insert(name) }
     imported[name] = sites.isEmpty ? nil : sites
@@ -67,20 +74,37 @@ struct SharedServices {
       let takesOwnName: Bool = sites.contains {
         $0.site.relation == .host || $0.site.relation == .peer && settings.clusterLocalHosts.spansSites(own.host)
       }
-      definitions.derive(own, as: takesOwnName ? Self.entry(own, name, nil, sites, isOfGuests, settings) : nil)
-      definitions.derive(shared, as: isShared ? Self.entry(shared, name, local, sites, isOfGuests, settings) : nil)
+      definitions.derive(own, as: takesOwnName ? entry(own, name, nil, sites, isOfGuests, settings) : nil)
+      definitions.derive(shared, as: isShared ? entry(shared, name, local, sites, isOfGuests, settings) : nil)
+      let entries: [Entry] = isShared ? partsOfSites(name, local, sites, settings) : []
+      for id in parts[name] ?? [] where !entries.contains(where: { $0.id == id }) { definitions.derive(id, as: nil) }
+      for part in entries { definitions.derive(part.id, as: part) }
+      parts[name] = entries.isEmpty ? nil : entries.map(\.id)
     }
     stale = []
     for update in definitions.takeUpdates() { all.updateValue(update.entry, forKey: update.id) }
     return all.map { ($0.key, $0.value) }
   }
 
+  private func partsOfSites(_ name: Name, _ local: Entry?, _ sites: [ImportedService], _ settings: MeshSettings) -> [Entry] {
+    let own: [Entry] =
+      ownSite.flatMap { site in local.map { [entry(name.id(at: site), name, $0, [], false, settings, only: site)] } } ?? []
+    return own
+      + sites.map {
+        entry(
+          name.id(at: $0.site.name), name, nil, [$0], $0.site.relation == .guest, settings, only: $0.site.name, seenAs: local)
+      }
+  }
+
   /// Of a port that several sites have, this site or else the first says what it speaks.
-  private static func entry(
-    _ id: ServiceID, _ name: Name, _ local: Entry?, _ sites: [ImportedService], _ isOfGuests: Bool, _ settings: MeshSettings
+  ///
+  /// - Parameter visible: says who sees it, where `local` does not.
+  private func entry(
+    _ id: ServiceID, _ name: Name, _ local: Entry?, _ sites: [ImportedService], _ isOfGuests: Bool, _ settings: MeshSettings,
+    only site: DNSLabel? = nil, seenAs visible: Entry? = nil
   ) -> Entry {
     var ports: [Service.Port] = local?.service.declaredPorts ?? []
-    let span: Span = Span(localPorts: ports.count, isOfGuests: isOfGuests)
+    let span: Span = Span(localPorts: ports.count, isOfGuests: isOfGuests, onlySite: site, ownSite: ownSite)
     for site in sites where isOfGuests || site.site.relation != .guest {
       for port in site.service.ports where !ports.contains(where: { $0.number == port.number }) { ports.append(port) }
     }
@@ -90,7 +114,8 @@ struct SharedServices {
     let entry: Entry = Entry(
       service: service, targets: (local?.targets ?? []) + ports.dropFirst(span.localPorts).map { _ in nil },
       source: local?.source ?? .workloads(selector: [:]),
-      exportTo: local?.exportTo ?? Visibility.resolve([], own: name.namespace, byDefault: settings.exportTo.services),
+      exportTo: (local ?? visible)?.exportTo
+        ?? Visibility.resolve([], own: name.namespace, byDefault: settings.exportTo.services),
       definition: nil, created: .max, subjectAltNames: [], distribution: local?.distribution,
       isSticky: local?.isSticky ?? false,
       release: local?.release, span: span)
@@ -100,6 +125,10 @@ struct SharedServices {
 
 extension WorkloadStore.ServiceName {
   func id(in domain: String) -> ServiceID { ServiceID(host: "\(name).\(namespace).svc.\(domain)", namespace: namespace) }
+
+  func id(at site: DNSLabel) -> ServiceID {
+    ServiceID(host: "\(site).\(ExportedService.host(name, in: namespace))", namespace: namespace)
+  }
 }
 
 extension ServiceCatalog.Entry {
@@ -108,5 +137,5 @@ extension ServiceCatalog.Entry {
 
 extension Service {
   /// Its ports as another service has to declare them to mean the same.
-  var declaredPorts: [Port] { ports.map { Port(number: $0.number, name: $0.name, protocol: declaration(of: $0)) } }
+  package var declaredPorts: [Port] { ports.map { Port(number: $0.number, name: $0.name, protocol: declaration(of: $0)) } }
 }

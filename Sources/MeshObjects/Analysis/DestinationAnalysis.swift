@@ -65,7 +65,7 @@ enum DestinationAnalysis {
   ///
   /// A running node lists the workloads of other sites in the status of its ServiceImports.
   private static func workloads(behind host: String, own: [[String: String]], _ input: AnalysisInput) -> [[String: String]]? {
-    let ownHost: String = ExportedService.ownHost(of: host, domain: input.domain) ?? host
+    let ownHost: String = ExportedService.ownHost(of: ExportedService.wholeHost(of: host) ?? host, domain: input.domain) ?? host
     guard let (name, namespace) = MeshNames.service(ofHost: ownHost, domain: input.domain),
       let shared = input.find("ServiceImport", name, from: namespace) ?? input.find("ServiceExport", name, from: namespace)
     else { return own }

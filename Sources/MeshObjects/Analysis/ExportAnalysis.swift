@@ -1,4 +1,4 @@
-/// Exports of nothing, and ALLOW rules that an export widens: a namespace or account without a trust domain is that of any site.
+/// Exports of nothing, routes that callers of other sites pass by, and ALLOW rules that an export widens: a namespace or account without a trust domain is that of any site.
 enum ExportAnalysis {
   @Sendable static func run(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let exports: [AnalyzedResource] = input.all("ServiceExport")
@@ -8,6 +8,7 @@ enum ExportAnalysis {
       report.add(
         .exportWithoutService, export, at: .root / "metadata" / "name", "there is no service \(export.fullName) to export")
     }
+    subsetRoutes(to: exports, input, &report)
     let byNamespace: [String: [AnalyzedResource]] = Dictionary(grouping: exports, by: \.namespace)
     let root: String = input.meshConfig["rootNamespace"].text ?? "istio-system"
     for policy in input.all("AuthorizationPolicy") where policy.spec["action"].text ?? "ALLOW" == "ALLOW" {
@@ -18,6 +19,23 @@ enum ExportAnalysis {
           .openToOtherSites, policy, at: (.spec / "rules")[index],
           "\(export.fullName) is exported, and this rule names namespaces or accounts without a trust domain, so it admits those of "
             + "every other site, too; add trustDomains, or write principals")
+      }
+    }
+  }
+
+  private static func subsetRoutes(to exports: [AnalyzedResource], _ input: AnalysisInput, _ report: inout AnalysisReport) {
+    let byHost: [String: AnalyzedResource] = Dictionary(exports.map { ("\($0.name).\($0.namespace).svc.\(input.domain)", $0) })
+    { $1 }
+    for rule in input.all("VirtualService") {
+      let destinations: [DocumentTree] = ["http", "tcp", "tls"].flatMap { rule.spec[$0].items }.flatMap { $0["route"].items }
+      guard destinations.contains(where: { $0["destination"]["subset"].exists }) else { continue }
+      for (index, host) in rule.spec["hosts"].texts.enumerated() {
+        guard let export = byHost[HostName.resolve(host, namespace: rule.namespace, domain: input.domain)] else { continue }
+        let reason: String =
+          "\(export.fullName) is exported, and the routes of \(rule.label) do not hold for callers of other sites, who reach all its workloads"
+        let hint: String = "narrow the Service's selector, or route in each calling site"
+        report.add(.routeOfExport, rule, at: (.spec / "hosts")[index], reason, hint: hint)
+        report.add(.routeOfExport, export, at: .root / "metadata" / "name", reason, hint: hint)
       }
     }
   }

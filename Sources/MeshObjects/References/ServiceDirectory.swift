@@ -66,7 +66,11 @@ final class ServiceDirectory {
   /// The services of just this host or wildcard, one for each namespace that defines it.
   func services(named host: String) -> [Definition] {
     if let known = services[host] { return known }
-    let all = source.definitions(host).map(withOwnService)
+    var all = source.definitions(host).map(withOwnService)
+    // Files do not tell which sites there are.
+    if all.isEmpty, let whole = ExportedService.wholeHost(of: host) {
+      all = services(named: whole).filter { $0.origin == .serviceImport }
+    }
     let found = Dictionary(grouping: all, by: \.namespace).sorted { $0.key < $1.key }.map { Self.joined($0.value) }
     services[host] = found
     return found

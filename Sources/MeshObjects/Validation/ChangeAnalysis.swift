@@ -21,6 +21,14 @@ struct ChangeAnalysis {
       hosts.insert(own)
       related.formUnion(state.definitions(of: .host(own)).filter { $0.kind == .service })
     }
+    // An export and the routes of its service do not name each other.
+    for object in objects where object.key.kind == .serviceExport {
+      related.formUnion(state.definitions(of: .host("\(object.key.name).\(object.key.namespace).svc.\(settings.domain)")))
+    }
+    for case let (name, namespace)? in hosts.map({ MeshNames.service(ofHost: $0, domain: settings.domain) }) {
+      related.formUnion(
+        state.definitions(of: .host(ExportedService.host(name, in: namespace))).filter { $0.kind == .serviceExport })
+    }
     related.subtract(objects.map(\.key))
     guard related.count + objects.count <= ConfigLimits.analyzedMax else {
       input = nil

@@ -95,6 +95,9 @@ enum FindingCode: String {
   case login = "MESH0060"
   case openToOtherSites = "MESH0070"
   case exportWithoutService = "MESH0071"
+  case routeOfExport = "MESH0072"
+  /// What a new selector of a Service leads to.
+  case selector = "MESH0080"
 
   /// The level at which an analyzer reports the code.
   var severity: Finding.Severity {
@@ -137,6 +140,7 @@ extension Finding {
     public static let skipped: String = FindingCode.skipped.rawValue
     public static let unenforcedGuard: String = FindingCode.unenforcedGuard.rawValue
     package static let droppedGuard: String = FindingCode.droppedGuard.rawValue
+    package static let selector: String = FindingCode.selector.rawValue
     package static let login: String = FindingCode.login.rawValue
     public static let hostAccess: String = FindingCode.hostAccess.rawValue
     static let unjudgedProtocol: String = FindingCode.unjudgedProtocol.rawValue

@@ -11,6 +11,7 @@ enum ObjectRules {
     if kind.group.hasSuffix("istio.io") { checkAnnotations(kind, meta, into: &report) }
     CertificateAnnotations(meta, spec).check(into: &report)
     EndpointWait.check(kind, meta, into: &report)
+    CanaryCapacity.check(kind, meta, into: &report)
     switch spec {
     case .virtualService(let value): VirtualServiceRules.check(value, namespace: meta.namespace, into: &report)
     case .destinationRule(let value): DestinationRuleRules.check(value, namespace: meta.namespace, into: &report)

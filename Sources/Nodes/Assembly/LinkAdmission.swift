@@ -22,7 +22,10 @@ struct LinkAdmission {
   func refusal(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]], ownsFirst: Bool = false) -> String? {
     let known = control.trust.anchors(of: node)
     if control.posture(of: node) == .gone {
-      guard known.isEmpty else { return "\(node) is being forgotten by the cluster; start it again when that is done" }
+      guard known.isEmpty else {
+        return
+          "\(node) is being forgotten by the cluster; when that is done, start it again with a new token: mesh-node token create"
+      }
       // The node was shut out while it ran, so the join secret that it knows no longer admits it.
       switch trust {
       case .token, .ownToken: return nil

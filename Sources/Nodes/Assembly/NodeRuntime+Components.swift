@@ -101,6 +101,7 @@ extension NodeRuntime {
   private var releaseController: ReleaseController {
     ReleaseController(
       cluster: access, local: snapshots.releases, refreshSnapshot: { [snapshots] in await snapshots.refresh() },
+      countUnanswered: { [proxy] in await proxy.countUnansweredForReleases() },
       report: { [log, audit = parts.audit] record, revision in
         log.info(record.sentence)
         audit?.note(record, revision: revision) { _ in }

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import MeshActors
 import MeshObjects
 import Networking
 import Primitives
@@ -78,7 +79,7 @@ public struct RestoreSource: Sendable {
     let opening = SecretSeal(joinSecret: (formerSecret ?? secret).bytes, cluster: cluster, mark: backup.state.identity?.secret)
     let sealing = SecretSeal(joinSecret: secret.bytes, cluster: file.cluster)
     var unopened: Set<String> = []
-    let state = backup.state.restored(on: node, file: file.settings) { key, bytes in
+    var state = backup.state.restored(on: node, file: file.settings) { key, bytes in
       guard key.kind == ObjectKind.secret.rawValue else { return bytes }
       guard let object = try? MeshObject.decode(canonical: bytes, opening: opening.open),
         case .secret(let values) = object.spec, !values.isSealed
@@ -88,6 +89,7 @@ public struct RestoreSource: Sendable {
       }
       return object.stored(sealing: sealing.seal)
     }
+    if !SiteRecords(state).records.isEmpty { state.keepSiteName(of: cluster) }
     return (state, unopened.sorted())
   }
 }

@@ -61,6 +61,8 @@ extension Exchange: UpstreamObserver {
     judge(response)
     info.status = UInt16(clamping: response.status)
     if attempt.endpoint?.side != nil { attempt.uncountedStatus = info.status }
+    info.responseMoved = now
+    if case .length = response.framing { info.hasLength = true }
     info.details = "via_upstream"
     info.upstreamLocalAddress = !worker.state.isLogging ? "" : upstream.localAddressText
     editResponse(&response)
@@ -123,7 +125,11 @@ extension Exchange: UpstreamObserver {
     grpc?.responseMessages.pass(bytes)
     send(body: bytes, to: client)
     client.touch()
-    if client.pendingOutput >= ProxyLimits.outputHighWater { attempt.upstream?.pause() }
+    info.responseMoved = now
+    if client.pendingOutput >= ProxyLimits.outputHighWater {
+      info.responseMoved = .distantFuture
+      attempt.upstream?.pause()
+    }
   }
 
   func clientCanTakeMore() {
@@ -425,6 +431,7 @@ extension Exchange: UpstreamObserver {
     if let tunnel { return tunnel.gone() }
     // A canary that hangs fails in no other way where callers have timeouts of their own.
     if phase == .connecting || phase == .sending { countForRelease(status: 0) }
+    if phase == .responding { noteLeavingResponse() }
     dropUpstream()
     if phase != .tunnel {
       info.flags.insert(.downstreamConnectionTermination)

@@ -182,6 +182,11 @@ extension Exchange {
     var serviceMilliseconds: UInt64?
     var upstreamAddress = ""
     var upstreamLocalAddress = ""
+    /// When the last part of the response was passed on, and whether it has a length.
+    var responseMoved: Instant = .zero
+    var hasLength: Bool = false
+    /// The client has given up on a server that had fallen silent in the middle of such a response.
+    var isStalled: Bool = false
     /// The response's head told the client that the connection ends after it.
     var closesAfter = false
     /// Kept for the log, where it asks for more than the rest of this.

@@ -16,6 +16,15 @@ enum UnansweredRequests {
     return found
   }
 
+  /// Those that have become unanswered in the last 10 s. Asked so often, it finds each once.
+  static func newlyUnanswered(at worker: Worker) -> [Exchange] {
+    let bound = Duration.seconds(CallOutcome.unansweredAfterSeconds)
+    return worker.clientConnections.filter { $0.requestsUnderWay > 0 }.flatMap(\.exchanges).filter {
+      [.deciding, .connecting, .sending].contains($0.phase) && $0.body.hasEnded
+        && (bound..<(bound * 2)).contains($0.now - $0.info.began)
+    }
+  }
+
   static func frequent(_ services: some Sequence<String>) -> [String] {
     Dictionary(grouping: services, by: \.self).filter { $0.value.count >= requestsMin }.keys.sorted()
   }

@@ -158,7 +158,11 @@ extension TCPForwarding {
     case .bytes(let count):
       answered = Array(room[..<count])
       if HTTP2Preface.isOfServer(answered) { return }
-    case .endOfStream, .failed: break
+    case .endOfStream: break
+    // A socket tells of a reset once, and the relay would find an orderly end.
+    case .failed:
+      noteServerFailure()
+      return close()
     }
     relayUnread()
   }

@@ -1,6 +1,7 @@
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// From the moment both ends are there.
@@ -38,12 +39,15 @@ extension TCPForwarding {
     switch ending {
     case .finished: break
     case .clientFailed: flags.insert(.downstreamConnectionTermination)
-    case .serverFailed:
-      flags.insert(.upstreamRemoteReset)
-      if isFlow { flowFailed() }
-      // The connection was counted when it opened, since it may last for days.
-      if let side = endpoint?.side { cluster?.release?.count(side, isFailed: true) }
+    case .serverFailed: noteServerFailure()
     }
     finish()
+  }
+
+  func noteServerFailure() {
+    flags.insert(.upstreamRemoteReset)
+    if isFlow { flowFailed() }
+    // The connection was counted when it opened, since it may last for days.
+    if let side = endpoint?.side { cluster?.release?.count(side, .failure) }
   }
 }

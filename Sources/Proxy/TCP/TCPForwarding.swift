@@ -324,7 +324,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   private func settle(_ result: HostResult, isFailed: Bool) {
     guard let ticket, let clusterState else { return }
     clusterState.balancer.report(result, ticket, now: now)
-    if let side = endpoint?.side { cluster?.release?.count(side, isFailed: isFailed) }
+    if let side = endpoint?.side { cluster?.release?.count(side, isFailed ? .failure : .success) }
     if isFailed { release() }
   }
 

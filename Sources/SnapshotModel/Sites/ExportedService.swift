@@ -38,6 +38,14 @@ public struct ExportedService: Sendable, Hashable {
   /// `reviews.shop.svc.clusterset.local`
   public static func host(_ name: String, in namespace: String) -> String { "\(name).\(namespace)\(suffix)" }
 
+  /// `reviews.shop.svc.clusterset.local` for `east.reviews.shop.svc.clusterset.local`; nil for a host that is no site's part.
+  public static func wholeHost(of host: String) -> String? {
+    guard host.hasSuffix(suffix), !host.hasPrefix("*"), host.dropLast(suffix.count).count(where: { $0 == "." }) == 2 else {
+      return nil
+    }
+    return String(host.drop { $0 != "." }.dropFirst())
+  }
+
   /// The name that the service of a shared host has in a site's own domain; nil for any other host.
   public static func ownHost(of host: String, domain: String) -> String? {
     host.hasSuffix(suffix) ? host.dropLast(Self.domain.count) + domain : nil

@@ -129,7 +129,7 @@ public struct RequestOutcome: Hashable, Sendable {
   public var grpcStatus: UInt8?
   public var flags: ResponseFlags
   public var security: ConnectionSecurity
-  /// The client left before it had sent the whole request. No label shows this.
+  /// The client left before it had sent the whole request, or, with a status, while the response stalled. No label shows this.
   public var isCutShort: Bool = false
 
   public init(

@@ -147,6 +147,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
   case failed = 1
   case usage = 2
   case departed = 3
+  case noVerdict = 4
   /// As in istioctl analyze.
   case found = 79
 
@@ -156,6 +157,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
     case .failed: "the command failed"
     case .usage: "the command line is wrong"
     case .departed: "start: the node has left the cluster"
+    case .noVerdict: "rollout with --detailed-exit-code: the wait has ended without a verdict"
     case .found: "analyze, policy check and harden: a problem was found"
     }
   }

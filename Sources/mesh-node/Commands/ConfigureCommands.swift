@@ -44,7 +44,7 @@ extension Command {
       dryRun: arguments.flag("dry-run"),
       strict: arguments.flag("strict"), wait: arguments.flag("wait"), timeoutMilliseconds: Int(timeout.inMilliseconds),
       namespace: arguments.value("namespace") ?? "default", namespaceIsFixed: arguments.value("namespace") != nil)
-    if trialOptions.contains(where: { arguments.value($0.name) != nil }) {
+    if trialOptions.contains(where: { arguments.value($0.name) != nil || arguments.flag($0.name) }) {
       return try await TrialFollower.apply(request, arguments)
     }
     let report = try AdminClient(arguments).call(AdminAPI.apply, request, timeout: timeout + .seconds(5))

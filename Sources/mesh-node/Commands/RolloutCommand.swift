@@ -1,4 +1,5 @@
 import Admin
+import MeshObjects
 import Primitives
 
 extension Command {
@@ -10,11 +11,12 @@ extension Command {
         "start", scope: .cluster, operands: "SERVICE --to VERSION", summary: "shift traffic to a new version step by step",
         discussion: """
           The new version gets a growing share of the requests. It is promoted at the end, or rolled back as soon as it fails
-          more often than the old version. With --wait, the exit code is 0 after a promotion and 1 after a rollback.
+          more often than the old version, or answers with more 3xx or 4xx. With --wait, the exit code is 0 after a promotion and 1 after a rollback.
           """,
         examples: ["mesh-node rollout start reviews --to v2 --wait"],
         options: [
           "namespace", "wait", "timeout", "to", "from", "interval", "step-weight", "max-weight", "success-rate", "max-duration",
+          "min-workloads", "force", "detailed-exit-code",
         ]),
       Subcommand(
         "status", scope: .cluster, operands: "[SERVICE]", summary: "show the latest release of one service or of all",
@@ -22,21 +24,28 @@ extension Command {
           With --wait, the exit code is 0 after a promotion and 1 after a rollback. It is also 0 for a failed release if the
           Service has since been set back to the promoted version.
           """,
-        examples: ["mesh-node rollout status reviews"], options: ["namespace", "all-namespaces", "wait", "timeout"]),
+        examples: ["mesh-node rollout status reviews"],
+        options: ["namespace", "all-namespaces", "wait", "timeout", "to", "detailed-exit-code"]),
       Subcommand(
         "promote", scope: .cluster, operands: "SERVICE", summary: "send all requests to the new version now",
-        examples: ["mesh-node rollout promote reviews"], options: ["namespace"]),
+        examples: ["mesh-node rollout promote reviews"], options: ["namespace", "to", "force"]),
       Subcommand(
-        "abort", scope: .cluster, operands: "SERVICE", aliases: ["undo"], summary: "roll a running release back now",
-        discussion: "To undo a release that has already been promoted, start a release of the old version.",
-        examples: ["mesh-node rollout abort reviews"], options: ["namespace"]),
+        "abort", scope: .cluster, operands: "SERVICE", summary: "roll a running release back now",
+        examples: ["mesh-node rollout abort reviews --to v2"], options: ["namespace", "to", "force"]),
+      Subcommand(
+        "undo", scope: .cluster, operands: "SERVICE", summary: "roll the latest release back now, also after its promotion",
+        examples: ["mesh-node rollout undo reviews"], options: ["namespace", "to", "force"]),
     ],
     options: [
       .value("namespace", short: "n", "NAMESPACE", "the namespace of the service (default: default)"),
       .flag("all-namespaces", short: "A", "list the releases of all namespaces"),
       .flag("wait", "show the progress until the release ends"),
       .value("timeout", "TIME", "stop waiting after this time, with exit code 1; the release continues"),
-      .value("to", "VERSION", "the new version"),
+      .flag("detailed-exit-code", "with --wait: exit with 4 if there is no verdict, so that 1 means a rollback"),
+      .value("to", "VERSION", "the new version; other steps than start refuse a release of any other"),
+      .flag("force", "take the step although it would leave calls without an endpoint"),
+      .value(
+        "min-workloads", "COUNT", "the healthy workloads that a promotion needs (default: as many as the old version has)"),
       .value("from", "VERSION", "the version that it replaces, if the service selects several"),
       .value("interval", "TIME", "the minimum time at each weight (default: 1m)"),
       .value("step-weight", "PERCENT", "the first weight, and what each step adds (default: 10)"),
@@ -47,7 +56,8 @@ extension Command {
   ) { arguments in
     let (verb, names) = (arguments.operands.first ?? "status", Array(arguments.operands.dropFirst()))
     guard let allowed = rollout.subcommand(in: [verb])?.options, names.count == 1 || names.isEmpty && verb == "status" else {
-      throw UsageError("expected rollout start SERVICE --to VERSION, status [SERVICE], promote SERVICE or abort SERVICE")
+      throw UsageError(
+        "expected rollout start SERVICE --to VERSION, status [SERVICE], promote SERVICE, abort SERVICE or undo SERVICE")
     }
     for option in rollout.options.map(\.name) where !allowed.contains(option) {
       if arguments.flag(option) || arguments.value(option) != nil { throw UsageError("rollout \(verb) has no --\(option)") }
@@ -56,12 +66,21 @@ extension Command {
     if let name = names.first, (try? DNSLabel(name)) == nil {
       throw UsageError("'\(name.prefix(80))' is not the name of a service; write the name alone, and its namespace with -n")
     }
-    let command = try RolloutCommand(arguments)
-    guard let name = names.first else { return try command.list() }
-    switch verb {
-    case "start": return try await command.start(name)
-    case "status": return try await command.conclude(command.release(name))
-    default: return try command.end(name, by: verb == "promote" ? AdminAPI.promoteRelease : AdminAPI.abortRelease)
+    if arguments.flag("detailed-exit-code"), !arguments.flag("wait") { throw UsageError("--detailed-exit-code needs --wait") }
+    do {
+      let command = try RolloutCommand(arguments)
+      guard let name = names.first else { return try command.list() }
+      switch verb {
+      case "start": return try await command.start(name)
+      case "status": return try await command.conclude(command.release(name, of: arguments.value("to")))
+      default: return try command.end(name, verb)
+      }
+    } catch let error where arguments.flag("detailed-exit-code") && !(error is UsageError) {
+      let message = (error as? CommandFailure)?.message ?? (error as? AdminFailure)?.message ?? "\(error)"
+      Terminal.errorLine(
+        Terminal.styled("error: ", .red)
+          + message.split(separator: "\n").map { Terminal.clean(String($0)) }.joined(separator: "\n"))
+      return .noVerdict
     }
   }
 }
@@ -89,6 +108,7 @@ private struct RolloutCommand {
 
   func list() throws -> ExitStatus {
     guard !arguments.flag("wait") else { throw UsageError("specify the service to wait for: rollout status SERVICE --wait") }
+    guard arguments.value("to") == nil else { throw UsageError("specify the service: rollout status SERVICE --to VERSION") }
     let releases = try client.call(AdminAPI.releases, query: arguments.flag("all-namespaces") ? "" : "namespace=\(namespace)")
     try show(releases, as: format) { releases in
       var table = Table("SERVICE", "NAMESPACE", "PHASE", "PRIMARY", "CANARY", "WEIGHT", "MESSAGE")
@@ -105,11 +125,14 @@ private struct RolloutCommand {
     return .done
   }
 
-  func release(_ name: String) throws -> ReleaseInfo {
+  func release(_ name: String, of version: String? = nil) throws -> ReleaseInfo {
     guard let release = try client.call(AdminAPI.releases, query: "namespace=\(namespace)&name=\(name)").first else {
       throw AdminFailure(
         code: .notFound,
         message: "\(namespace)/\(name) has no Canary; begin a release with: mesh-node rollout start \(name) --to VERSION")
+    }
+    if let version, !release.isOf(version: version) {
+      throw CommandFailure("the latest release is not of \(version), which --to names: \(release.headline)")
     }
     return release
   }
@@ -119,7 +142,10 @@ private struct RolloutCommand {
       throw UsageError("specify the new version: rollout start \(name) --to v2")
     }
     var request = ReleaseRequest(namespace: namespace, service: name, to: version)
-    request.from = arguments.value("from")
+    (request.from, request.force) = (arguments.value("from"), arguments.flag("force") ? true : nil)
+    if arguments.value("min-workloads") != nil {
+      request.minWorkloads = try arguments.number("min-workloads", default: 1, in: 1...UInt64(CanaryCapacity.range.upperBound))
+    }
     request.intervalSeconds = try time("interval", least: .seconds(10), "10s").map { UInt64($0.inSeconds) }
     request.durationMilliseconds = try time("max-duration", least: .milliseconds(1), "1ms").map { UInt64($0.inMilliseconds) }
     (request.stepWeight, request.maxWeight) = (try weight("step-weight"), try weight("max-weight"))
@@ -132,8 +158,13 @@ private struct RolloutCommand {
     return try await conclude(told(client.call(AdminAPI.startRelease, request, timeout: .seconds(60))))
   }
 
-  func end(_ name: String, by route: AdminRoute<ReleaseName, ReleaseReply>) throws -> ExitStatus {
-    let reply = try client.call(route, ReleaseName(namespace: namespace, name: name), timeout: .seconds(60))
+  func end(_ name: String, _ verb: String) throws -> ExitStatus {
+    var request = ReleaseName(namespace: namespace, name: name)
+    (request.to, request.force, request.undo) = (arguments.value("to"), arguments.flag("force"), verb == "undo")
+    // A node before 0.3.0 would not look at the version.
+    if let version = request.to { _ = try release(name, of: version) }
+    let reply = try client.call(
+      verb == "promote" ? AdminAPI.promoteRelease : AdminAPI.abortRelease, request, timeout: .seconds(60))
     try show(told(reply), as: format, table: \.lines)
     return .done
   }
@@ -143,6 +174,11 @@ private struct RolloutCommand {
     try show(last, as: format, table: \.lines)
     guard arguments.flag("wait") else { return .done }
     if last.isUnderWay { throw CommandFailure("the time of --timeout is over; the release goes on") }
+    // A script that names its version asks whether that has been promoted.
+    if arguments.value("to") != nil || arguments.flag("detailed-exit-code") {
+      if last.canary == nil { throw CommandFailure("\(last.service) has had no release") }
+      return last.isFailed ? .failed : .done
+    }
     // Who has waited for the release itself gets its failure, however soon the selector is set back.
     if last.isReverted == true, !first.isUnderWay { return .done }
     return last.isFailed || last.phase == "Initializing" ? .failed : .done
@@ -201,10 +237,13 @@ extension ReleaseInfo {
   fileprivate var lines: [String] {
     guard let canary else { return [Terminal.clean(headline)] }
     var table = Table(
-      columns: ["VERSION", "WEIGHT", "HEALTHY", "REQUESTS", "FAILED"] + (slowMilliseconds == nil ? [] : ["SLOW"]))
+      columns: ["VERSION", "WEIGHT", "HEALTHY", "REQUESTS", "FAILED", "3XX", "4XX", "P50", "P99"]
+        + (slowMilliseconds == nil ? [] : ["SLOW"]))
     for side in [primary, canary] {
       let cells = [side.name, "\(side.weight) %", "\(side.healthyWorkloads)", "\(side.requests)", "\(side.failures)"]
-      table.row(cells + (slowMilliseconds == nil ? [] : ["\(side.slow)"]))
+      let classes = [side.redirects, side.rejections].map { $0.map { "\($0)" } ?? "-" }
+      let times = [side.p50Milliseconds, side.p99Milliseconds].map { $0.map { "\(oneDecimal($0)) ms" } ?? "-" }
+      table.row(cells + classes + times + (slowMilliseconds == nil ? [] : ["\(side.slow)"]))
     }
     let example = failedRequest.map { ["One of those requests: mesh-node explain \(Terminal.clean($0))"] } ?? []
     return [Terminal.clean(headline)] + table.lines + example + noteLines

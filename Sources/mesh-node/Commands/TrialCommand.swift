@@ -5,7 +5,8 @@ import Primitives
 extension Command {
   static let trialOptions: [CommandOption] = [
     .value("trial", "TIME", "serve the change on a few nodes for this time, then promote or discard it"),
-    .value("trial-nodes", "NODE,...", "with --trial: use these nodes (default: a tenth of those that the change affects)"),
+    .value("trial-nodes", "NODE,...", "with --trial: use these nodes (default: enough for every pair of caller and service)"),
+    .flag("allow-untried", "with --trial: promote the change although some of its callers have made no request"),
   ]
 
   static let trial = Command(
@@ -64,13 +65,19 @@ struct TrialFollower {
 
   /// `apply --trial`.
   static func apply(_ change: ApplyRequest, _ arguments: Arguments) async throws -> ExitStatus {
-    guard arguments.value("trial") != nil else { throw UsageError("--trial-nodes needs --trial TIME") }
+    guard arguments.value("trial") != nil else { throw UsageError("--trial-nodes and --allow-untried need --trial TIME") }
     let duration = try arguments.duration("trial", default: .zero)
     let nodes = arguments.allValues("trial-nodes").flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
-    let request = TrialRequest(change: change, seconds: Int(duration.inSeconds.rounded(.up)), nodes: nodes.map(String.init))
+    var request = TrialRequest(change: change, seconds: Int(duration.inSeconds.rounded(.up)), nodes: nodes.map(String.init))
+    request.allowsUntried = arguments.flag("allow-untried")
     let follower = TrialFollower(client: try AdminClient(arguments), format: try arguments.format)
     var report = try await follower.begin(request, within: try arguments.duration("timeout", default: duration))
     report.change?.recordedCalls?.warn(isDryRun: true)
+    if let pairs = report.uncovered {
+      let effect =
+        request.allowsUntried == true ? "" : "; without their requests or --allow-untried, the change is not promoted"
+      Terminal.errorLine(Terminal.clean("warning: only other nodes than the trial's have had \(pairs)\(effect)"))
+    }
     guard let begun = report.trial else {
       try show(report, as: follower.format) { report in
         (report.change.map { reportLines($0, dryRun: change.dryRun, waited: false) } ?? [])

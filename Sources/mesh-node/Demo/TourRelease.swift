@@ -15,8 +15,8 @@ extension Tour {
     var request = ReleaseRequest(namespace: "default", service: "reviews", to: version)
     request.from = "v1"
     do {
-      _ = try client.call(AdminAPI.startRelease, request, timeout: .seconds(60))
       _ = try client.call(AdminAPI.delete, routes, timeout: .seconds(15))
+      _ = try client.call(AdminAPI.startRelease, request, timeout: .seconds(60))
     } catch let failure as AdminFailure { throw TourFailure("starting the release: \(failure.message)") }
     let traffic = TrafficGenerator(
       gateways: demo.plan.gateways.map { ($0.address, demo.plan.gatewayPort) }, rate: 50, clients: 16)

@@ -1,6 +1,6 @@
 """Applications and callers for the rings of releases.
 
-usage: release_apps.py serve http|grpc|tcp ADDRESS PORT good|failing|slow|hanging
+usage: release_apps.py serve http|grpc|tcp ADDRESS PORT MANNER
        release_apps.py call http|grpc|tcp SERVICE RATE [GATEWAY]
 
 A server answers with its workload's name. A caller prints a line for each call: that name, or "failed".
@@ -9,40 +9,61 @@ A server answers with its workload's name. A caller prints a line for each call:
 import http.client
 import itertools
 import os
+import random
 import socket
 import socketserver
+import struct
 import sys
 import time
 from concurrent import futures
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 NAME: bytes = os.environ.get("MESH_WORKLOAD", "").encode()
-DELAY_SECONDS: dict[str, float] = {"slow": 1.5, "hanging": 30}
+DELAY_SECONDS: dict[str, float] = {"slow": 1.5, "hanging": 30, "sluggish": 0.3, "crawling": 8}
+# The status of all responses, and the shares of those that fail.
+STATUS: dict[str, int] = {"failing": 500, "missing": 404, "moved": 301, "locked": 401, "strict": 400, "throttled": 429}
+FAILING: dict[str, float] = {"flaky": 0.4, "imperfect": 0.03}
 
 
 def serve(kind: str, address: str, port: str, manner: str) -> None:
+    first_call: dict[str, float] = {}
+
     class Page(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
         disable_nagle_algorithm = True
 
         def do_GET(self) -> None:
             time.sleep(DELAY_SECONDS.get(manner, 0))
-            self.send_response(500 if manner == "failing" else 200)
-            self.send_header("content-length", str(len(NAME)))
+            if manner == "cold" and first_call.setdefault("at", time.monotonic()) > time.monotonic() - 60:
+                time.sleep(1)
+            status = 500 if random.random() < FAILING.get(manner, 0) else STATUS.get(manner, 200)
+            self.send_response(404 if "wp-admin" in self.path else 301 if (manner, self.path) == ("tidied", "/rare") else status)
+            self.send_header("content-length", str(len(NAME) + (manner in ("truncated", "stalling"))))
             self.end_headers()
             self.wfile.write(NAME)
+            self.close_connection |= manner == "truncated"
 
         def log_message(self, *_: object) -> None:
             pass
 
     if kind == "http":
         ThreadingHTTPServer((address, int(port)), Page).serve_forever()
+
+    def greet(client: socket.socket, *_: object) -> None:
+        if manner != "resetting":
+            client.send(NAME + b"\n")
+            return
+        time.sleep(0.05)
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        client.close()
+
     if kind == "tcp":
-        socketserver.ThreadingTCPServer((address, int(port)), lambda client, *_: client.send(NAME + b"\n")).serve_forever()
+        socketserver.ThreadingTCPServer((address, int(port)), greet).serve_forever()
     import grpc
 
     def who(_request: bytes, context: grpc.ServicerContext) -> bytes:
-        return context.abort(grpc.StatusCode.INTERNAL, "this version fails") if manner == "failing" else NAME
+        code = {"failing": grpc.StatusCode.INTERNAL, "missing": grpc.StatusCode.NOT_FOUND}.get(manner)
+        return context.abort(code, "this version fails") if code else NAME
 
     server = grpc.server(futures.ThreadPoolExecutor(4))
     server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("test.Echo", {"Who": grpc.unary_unary_rpc_method_handler(who)})])
@@ -57,9 +78,10 @@ def call(kind: str, service: str, rate: str, gateway: str = "") -> None:
     proxy = os.environ.get("http_proxy", "").removeprefix("http://").rstrip("/") if NAME else ""
 
     def by_http() -> bytes:
-        connection = http.client.HTTPConnection(gateway or proxy or target, timeout=3 if service == "hanging" else 20)
+        connection = http.client.HTTPConnection(gateway or proxy or target, timeout=3 if service in ("hanging", "stalling") else 20)
+        path = "/wp-admin" if service == "scanned" and random.random() < 0.4 else "/rare" if random.random() < 0.01 else "/"
         try:
-            connection.request("GET", f"http://{target}/" if proxy else "/", headers={"host": service if gateway else target})
+            connection.request("GET", f"http://{target}{path}" if proxy else path, headers={"host": service if gateway else target})
             response = connection.getresponse()
             return response.read() if response.status == 200 else b""
         finally:

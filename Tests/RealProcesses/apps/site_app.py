@@ -19,6 +19,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def do_GET(self):
+        if self.path.startswith("/bytes/"):
+            return self.answer(bytes(int(self.path.split("/")[2])))
         self.answer(json.dumps({"at": sys.argv[1], **{name.lower(): value for name, value in self.headers.items()}}).encode())
 
     def do_POST(self):

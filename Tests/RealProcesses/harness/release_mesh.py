@@ -24,12 +24,13 @@ def canary(name: str, **analysis: object) -> dict:
 
 
 class ReleaseMesh(XDSMesh):
-    def versions(self, name: str, manner: str = "good", kind: str = "http", nodes: tuple[str, str] = ("n2", "n3")) -> None:
-        """`manner` is that of v2."""
-        for version, node, own in zip(("v1", "v2"), nodes, ("good", manner)):
-            self.workload(name, node, version=version, kind=kind, command=lambda address, port, own=own: [*RELEASE_APPS, "serve", kind, address, port, own])
+    def versions(self, name: str, manner: str = "good", kind: str = "http", nodes: tuple[str, str] = ("n2", "n3"), old: str = "good",
+                 options: tuple[str, ...] = ()) -> None:
+        """`manner` is that of v2, and `old` that of v1."""
+        for version, node, own in zip(("v1", "v2"), nodes, (old, manner)):
+            self.workload(name, node, *options, version=version, kind=kind, command=lambda address, port, own=own: [*RELEASE_APPS, "serve", kind, address, port, own])
 
-    def call(self, name: str, *options: str, kind: str = "http", rate: int = 4, node: str = "n1") -> None:
+    def call(self, name: str, *options: str, kind: str = "http", rate: float = 4, node: str = "n1") -> None:
         self.spawn(f"calls-{name}", [self.program, "run", "--config", self.cluster_file, "--node", node, "--service", f"calls-{name}",
                                      "--port", str(9900 + len(self.processes)), *options, "--", *RELEASE_APPS, "call", kind, name, str(rate)])
 

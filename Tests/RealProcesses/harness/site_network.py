@@ -39,6 +39,8 @@ class Network:
         """`delay` is that of its own line, in seconds and one way."""
         self.name, self.delay, self.number = name, delay, len(internet.networks) + 1
         self.is_cut, self.cut_addresses, self.byte_count = False, set(), 0
+        # Bytes a second towards this network, the seconds that its queue holds, and when that is empty.
+        self.rate, self.queue, self.free_at = None, 0.1, 0
         self.shared = 100
         for namespace in (name, *map(self.host, range(1, hosts + 1))):
             subprocess.run(["ip", "netns", "add", namespace], check=True)
@@ -109,7 +111,12 @@ class Internet:
                     continue
                 for network in (source, target):
                     network.byte_count += len(packet)
+                passed = time.monotonic()
+                if rate := target.rate:
+                    if target.free_at > passed + target.queue:
+                        continue
+                    passed = target.free_at = max(passed, target.free_at) + len(packet) / rate
                 if chance.random() >= self.loss:
-                    heapq.heappush(under_way, (time.monotonic() + source.delay + target.delay, next(numbers), target.device, packet))
+                    heapq.heappush(under_way, (passed + source.delay + target.delay, next(numbers), target.device, packet))
             while under_way and under_way[0][0] <= time.monotonic():
                 os.write(*heapq.heappop(under_way)[2:])

@@ -20,7 +20,7 @@ from xds_mesh import SIDECAR
 
 QUICK = ["--to", "v2", "--interval", "10s", "--step-weight", "30", "--max-weight", "50", "--success-rate", "90"]
 CALLED = ["failing", "good", "slow", "rpc", "stream", "envoy", "denied", "hanging", "manual"]
-UNCALLED = ["routed"]
+UNCALLED = ["routed", "narrowed", "undone", "wide", "lonely", "few"]
 
 
 @pytest.fixture(scope="module")
@@ -55,6 +55,12 @@ def selected(mesh, name):
     return mesh.json("get", "service", name)["spec"]["selector"]["version"]
 
 
+def refusal(mesh, *arguments):
+    done = mesh.attempt(*arguments)
+    assert done.returncode == 1, done.stdout + done.stderr
+    return done.stderr
+
+
 @pytest.mark.parametrize(("change", "words"), [
     ({"webhooks": [{"name": "gate", "url": "http://gate.test/"}]}, "no webhook is called"),
     ({"match": [{"headers": {"x-tester": {"exact": "yes"}}}]}, "share of all requests"),
@@ -77,7 +83,7 @@ def test_a_service_has_one_canary_and_another_provider_is_skipped(mesh):
 @pytest.mark.parametrize(("arguments", "status", "words"), [
     ("start manual", 2, "--to"), ("start manual --to v1", 1, "serves v1 already"), ("start absent --to v2", 1, "no Service default/absent"),
     ("start manual --to v/2", 1, "not a version"), ("start manual --to v2 --interval 1s", 2, "at least 10s"),
-    ("abort manual", 1, "has no Canary"), ("status deployment/manual", 2, "name alone"), ("promote manual --to v2", 2, "has no --to"),
+    ("abort manual", 1, "has no Canary"), ("status deployment/manual", 2, "name alone"), ("promote manual --from v2", 2, "has no --from"),
 ])
 def test_wrong_commands_say_what_to_do(mesh, arguments, status, words):
     done = mesh.attempt("rollout", *arguments.split())
@@ -137,6 +143,66 @@ def test_routes_to_a_subset_are_named_and_keep_their_endpoints(mesh):
     mesh.apply(route())
     assert "warning" not in mesh.command("rollout", "promote", "routed")
     assert selected(mesh, "routed") == "v2"
+
+
+def test_a_selector_that_would_empty_a_routed_subset_is_refused_or_named(mesh):
+    rule = document("DestinationRule", "narrowed", {"host": "narrowed", "subsets": [{"name": "v2", "labels": {"version": "v2"}}]})
+    route = document("VirtualService", "narrowed", {"hosts": ["narrowed"], "http": [{"route": [{"destination": {"host": "narrowed", "subset": "v2"}}]}]})
+    mesh.apply(rule, route)
+    named, start = "VirtualService default/narrowed to subset v2", ("rollout", "start", "narrowed", "--from", "v1", "--to", "v3")
+    assert named in refusal(mesh, *start) and "narrowed" not in mesh.command("get", "canaries")
+    assert named in mesh.command("apply", "--dry-run", "-f", "-", stdin=json.dumps(service("narrowed", "v1")))
+    assert mesh.attempt("apply", "--strict", "-f", "-", stdin=json.dumps(service("narrowed", "v1"))).returncode == 1
+    revision = re.search(r"mesh-node rollback (\d+)", mesh.attempt(*start, "--force").stderr)[1]
+    mesh.command("rollback", revision)
+    assert "narrowed" not in mesh.command("get", "services")
+
+
+def test_a_promotion_is_undone_at_once(mesh):
+    def promote():
+        mesh.command("rollout", "start", "undone", "--to", "v2")
+        revision = mesh.json("status")["revision"]
+        assert "not of v3" in refusal(mesh, "rollout", "promote", "undone", "--to", "v3")
+        mesh.command("rollout", "promote", "undone", "--to", "v2")
+        return str(revision)
+
+    promote()
+    assert mesh.json("get", "service", "undone")["spec"]["ports"] == [{"name": "port-9080", "port": 9080}], "nobody has declared HTTP"
+    rule = document("DestinationRule", "undone", {"host": "undone", "subsets": [{"name": "v1", "labels": {"version": "v1"}}]})
+    route = document("VirtualService", "undone", {"hosts": ["undone"], "http": [{"route": [{"destination": {"host": "undone", "subset": "v1"}}]}]})
+    assert "the subset v1 has no endpoints" in mesh.apply(rule, route, options=("--dry-run",))
+    assert "it begins no release" in mesh.apply(document("Service", "undone", {"selector": {"app": "undone"}, "ports": [{"port": 9080}]}), options=("--dry-run",))
+    assert "rollout undo undone" in refusal(mesh, "rollout", "abort", "undone")
+    assert mesh.json("rollout", "undo", "undone", "--to", "v2")["primary"]["weight"] == 100 and selected(mesh, "undone") == "v1"
+    mesh.command("rollback", "--wait", promote())
+    assert mesh.release("undone")["message"].startswith("undone by a rollback") and selected(mesh, "undone") == "v1"
+
+
+def test_a_wide_selector_gives_a_failed_version_no_requests(mesh):
+    wide = service("wide", "v1")
+    del wide["spec"]["selector"]["version"]
+    mesh.apply(wide)
+    mesh.command("rollout", "start", "wide", "--to", "v2")
+    wait = ("rollout", "status", "wide", "--wait", "--timeout", "1s", "--detailed-exit-code")
+    assert mesh.attempt(*wait).returncode == 4
+    mesh.command("rollout", "abort", "wide")
+    assert [mesh.attempt(*wait, "--to", version).returncode for version in ("v2", "v3")] == [1, 4]
+    assert "it begins no release" in mesh.command("apply", "--wait", "-f", "-", stdin=json.dumps(wide))
+    assert mesh.release("wide")["phase"] == "Failed"
+    assert "begins a release from v1 to v3" in mesh.command("apply", "-f", "-", stdin=json.dumps(service("wide", "v3")))
+
+
+def test_no_step_leads_to_a_side_without_capacity(mesh):
+    mesh.command("rollout", "start", "lonely", "--to", "v2")
+    eventually(lambda: mesh.release("lonely")["canary"]["weight"], "v2 gets requests")
+    mesh.processes["lonely-v1"].terminate()
+    eventually(lambda: not mesh.release("lonely")["primary"]["healthyWorkloads"], "v1 has stopped", 60)
+    assert "v1 has no healthy endpoint" in refusal(mesh, "rollout", "abort", "lonely")
+    mesh.command("rollout", "promote", "lonely")
+    assert "v1 has no healthy endpoint" in refusal(mesh, "rollout", "undo", "lonely")
+    mesh.command("rollout", "start", "few", "--to", "v2", "--min-workloads", "2")
+    assert "v2 has 1 of 2 healthy workloads" in refusal(mesh, "rollout", "promote", "few")
+    mesh.command("rollout", "promote", "few", "--force")
 
 
 def test_kubectl_writes_a_canary_and_reads_its_status(mesh):

@@ -138,6 +138,13 @@ def test_a_switchover_moves_the_clients(system, timed):
     costs = cost_of(system, switchover)
     assert not timed or all(ours <= theirs for ours, theirs in zip(costs["mesh"], costs.get("HAProxy", costs["mesh"])))
     system.await_replicas()
+
+    def readers():
+        [service] = [one for one in system.h1.json("mesh-node services -o json") if one["name"] == "db-replicas"]
+        return {endpoint["node"] for endpoint in service["endpoints"] if endpoint["health"] == "healthy"}
+
+    # The two checks of the new primary run apart, so it may be in both services for a moment.
+    eventually(lambda: (nodes := readers()) and "h3" not in nodes, "the new primary has left the replicas", 120)
     assert system.query("select pg_is_in_recovery()", "db-replicas") == "t"
 
 

@@ -47,6 +47,7 @@ struct TrafficNames {
     let sites = Set(
       snapshot.workloads.lazy.filter { $0.service == labels.name && $0.namespace == labels.namespace }.map(\.site))
     let others = sites.compactMap { $0?.string }
+    if ExportedService.wholeHost(of: labels.host) != nil { return others.first { labels.host.hasPrefix("\($0).") } }
     if snapshot.services[index].origin == .serviceImport { return others.count == 1 ? others[0] : "clusterset" }
     return sites.count == 1 ? others.first : nil
   }

@@ -90,6 +90,8 @@ public actor TrafficRecorder {
     return exchange(&untold, with: []) ?? []
   }
 
+  package func newlyUnansweredRequests() async -> Int { await proxy.newlyUnansweredRequests() }
+
   /// Takes all that the workers have counted until now.
   package func catchUp() async {
     readAt = nil

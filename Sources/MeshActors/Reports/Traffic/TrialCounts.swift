@@ -36,7 +36,13 @@ package final class TrialCounts: Sendable {
     let (numbers, outcome) = (change.numbers, change.outcome)
     // A connection's outcome is known when it ends, and `numbers` has that.
     let failures = outcome.requestProtocol != .tcp && outcome.failsTrial ? numbers.requests : numbers.failures
-    with { $0.count(Tally(requests: numbers.requests, failures: failures), of: pair, at: $1) }
+    let answers = AnswerCounts(
+      outcome.answerInTrial, count: numbers.requests - min(numbers.requests, failures), durations: numbers.durations)
+    with {
+      $0.count(
+        Tally(requests: numbers.requests, failures: failures), outcome.requestProtocol == .tcp ? nil : answers, of: pair, at: $1
+      )
+    }
   }
 
   func count(_ call: ReportedCall) {
@@ -53,7 +59,11 @@ package final class TrialCounts: Sendable {
         to: .init(namespace: String(namespace), name: String(workload.dropFirst(namespace.count + 1))))
     }
     let outcome = RequestOutcome(requestProtocol: .http, responseCode: call.status, flags: call.flags)
-    with { $0.count(Tally(requests: 1, failures: outcome.failsTrial ? 1 : 0), of: pair, at: $1) }
+    with {
+      $0.count(
+        Tally(requests: 1, failures: outcome.failsTrial ? 1 : 0), AnswerCounts(outcome.answerInTrial, count: 1), of: pair,
+        at: $1)
+    }
   }
 
   /// By the name that the counts of refusals give it.

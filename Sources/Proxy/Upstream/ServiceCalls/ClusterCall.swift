@@ -262,7 +262,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     let isConnect = if case .connect = failure.reason { true } else { false }
     if isConnect || failure.isSilent, let ticket {
       clusterState.balancer.report(.connectFailed, ticket, now: worker.loop.now)
-      countForRelease(isFailed: true)
+      countForRelease(.failure)
     } else if failure.reason != .notProcessed {
       settle(status: 0)
     }
@@ -286,11 +286,11 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     guard let ticket else { return }
     clusterState.balancer.report(
       status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)), ticket, now: worker.loop.now)
-    countForRelease(isFailed: CallOutcome.failsRelease(status: UInt16(clamping: status)))
+    countForRelease(AnswerClass(ofAttempt: UInt16(clamping: status)))
   }
 
-  private func countForRelease(isFailed: Bool) {
-    if let side = endpoint?.side { state.snapshot.clusters[cluster].release?.count(side, isFailed: isFailed) }
+  private func countForRelease(_ answer: AnswerClass) {
+    if let side = endpoint?.side { state.snapshot.clusters[cluster].release?.count(side, answer) }
   }
 
   private func end(_ error: ProxyError?, trailers: HeaderBlock? = nil) {

@@ -1,0 +1,160 @@
+import Cluster
+import Consensus
+import Inspection
+import Membership
+import MeshCompiler
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Says what would break if other workloads stood behind a Service. `rollout`, the judge and `apply` all ask it.
+public struct SelectorForecast: Sendable {
+  public enum Harm: Equatable, Sendable, CustomStringConvertible {
+    case noEndpoint(side: String)
+    case strandedRoutes([String])
+    case lostPort(side: String, UInt16)
+    case otherProtocol(side: String, port: UInt16, old: PortProtocol, new: PortProtocol)
+    case fewWorkloads(side: String, healthy: Int, needed: Int)
+
+    /// With the remedy.
+    public var description: String {
+      switch self {
+      case .noEndpoint(let side): "\(side) has no healthy endpoint"
+      case .strandedRoutes(let routes):
+        "it would leave routes without endpoints: \(SelectorForecast.list(routes)); take the subset out of their destinations first"
+      case .lostPort(let side, let port):
+        "no workload of \(side) stands behind port \(port); start it with --service-port \(port)"
+      case .otherProtocol(let side, let port, let old, let new):
+        "\(side) speaks \(new.rawValue) at port \(port), where callers speak \(old.rawValue); correct its --protocol"
+      case .fewWorkloads(let side, let healthy, let needed):
+        "\(side) has \(healthy) of \(needed) healthy workloads; start more, or run rollout start again with --min-workloads \(healthy)"
+      }
+    }
+  }
+
+  /// More would hide the remedy at the end of the sentence.
+  private static let namedMax: Int = 5
+
+  private let service: ObjectKey
+  private let ports: [KubernetesService.Port]
+  private let workloads: [WorkloadRecord]
+  private let control: ControlState
+  private let change: ConfigurationDecision?
+  private let isExported: Bool
+
+  /// It looks at all routes of the mesh.
+  private var routes: SubsetRoutes { SubsetRoutes(to: service, in: control, after: change) }
+
+  /// - Parameter workloads: of the Service's namespace.
+  public init(of service: ObjectKey, in control: ControlState, workloads: [WorkloadRecord]) {
+    self.init(of: service, in: control, after: nil, workloads: workloads)
+  }
+
+  init(of service: ObjectKey, in control: ControlState, after change: ConfigurationDecision?, workloads: [WorkloadRecord]) {
+    (self.service, self.control, self.change, self.workloads) = (service, control, change, workloads)
+    ports = if case .service(let written)? = control.objects[RecordKey(service)]?.spec { written.ports } else { [] }
+    isExported =
+      control.objects[RecordKey(ObjectKey(kind: .serviceExport, namespace: service.namespace, name: service.name))] != nil
+  }
+
+  public func harm(ofPromoting release: Release, workloadsMin: Int?) -> Harm? {
+    let (old, new, side) = (behind(release, .primary), behind(release, .canary), release.names.candidate)
+    guard !healthy(new).isEmpty else { return .noEndpoint(side: side) }
+    if let harm = harm(from: old, to: behind(release.candidate), named: side) { return harm }
+    let (count, needed) = (healthy(behind(release.candidate)).count, workloadsMin ?? healthy(old).count)
+    return count < needed ? .fewWorkloads(side: side, healthy: count, needed: needed) : nil
+  }
+
+  /// Of a release under way. Routes to the candidate's subset keep their endpoints.
+  public func harm(ofAborting release: Release) -> Harm? {
+    let isServing = release.weight > 0 && !healthy(behind(release, .canary)).isEmpty
+    return isServing && healthy(behind(release, .primary)).isEmpty ? .noEndpoint(side: release.names.baseline) : nil
+  }
+
+  /// Of a promoted release. In an emergency, few workloads that work are better than many that do not.
+  public func harm(ofUndoing release: Release) -> Harm? {
+    let (old, side) = (behind(release, .primary), release.names.baseline)
+    if healthy(old).isEmpty { return .noEndpoint(side: side) }
+    return harmAtPorts(from: healthy(behind(release, .canary)), to: healthy(old), named: side)
+  }
+
+  /// Of a selector that takes effect at once.
+  ///
+  /// - Parameter kept: further workloads that subsets still reach.
+  public func harm(
+    from old: Release.Selector, to new: Release.Selector, named side: String, keeping kept: Release.Selector = [:]
+  ) -> Harm? {
+    harm(from: behind(old), to: behind(new), named: side, keeping: kept.isEmpty ? [] : behind(kept))
+  }
+
+  /// The subsets in the routes of one VirtualService whose workloads run, and are not behind the Service.
+  func unselectedSubsets(of owner: ObjectKey, in release: Release) -> [String] {
+    let selected =
+      behind(release, .canary) + (release.phase == .succeeded ? behind(release.candidate) : behind(release, .primary))
+    return routes.stranded(before: workloads.filter { $0.service == service.name }, after: selected)
+      .filter { $0.owner == owner }.map(\.subset)
+  }
+
+  /// The calls that a release neither splits nor analyzes.
+  public var bypasses: [String] {
+    let all = routes.all
+    let ofRoutes = "routes that name a subset bypass the release, and their requests are not analyzed: \(Self.list(all))"
+    return (all.isEmpty ? [] : [ofRoutes]) + (isExported ? [Self.otherSites] : [])
+  }
+
+  static let otherSites: String =
+    "the service is exported, and callers of other sites get only the old version until the promotion; their requests are not analyzed"
+
+  private func harm(
+    from old: [WorkloadRecord], to new: [WorkloadRecord], named side: String, keeping kept: [WorkloadRecord] = []
+  ) -> Harm? {
+    if healthy(new).isEmpty, !healthy(old).isEmpty { return .noEndpoint(side: side) }
+    let losesWorkloads = !Set(old.map(\.key)).isSubset(of: (new + kept).map(\.key))
+    let stranded = losesWorkloads ? routes.stranded(before: old, after: new + kept).map(\.description) : []
+    return stranded.isEmpty ? harmAtPorts(from: healthy(old), to: healthy(new), named: side) : .strandedRoutes(stranded)
+  }
+
+  private func harmAtPorts(from old: [WorkloadRecord], to new: [WorkloadRecord], named side: String) -> Harm? {
+    let streams = ports.filter { !$0.isUDP }
+    for port in streams {
+      func protocols(_ records: [WorkloadRecord]) -> [PortProtocol] {
+        records.compactMap { record in
+          record.portIndex(behind: port.port, named: port.name, target: port.targetPort, isOnlyPort: streams.count == 1)
+            .map { record.ports[$0].protocol }
+        }
+      }
+      // `http` is what a workload says that was told nothing, and any port may be passed on as `tcp`.
+      func declared(_ all: [PortProtocol]) -> PortProtocol? { all.first { ![.http, .auto, .tcp].contains($0) } }
+      let (before, after) = (protocols(old), protocols(new))
+      if !before.isEmpty, after.isEmpty { return .lostPort(side: side, port.port) }
+      if let was = declared(before), let will = declared(after), was.isHTTP != will.isHTTP {
+        return .otherProtocol(side: side, port: port.port, old: was, new: will)
+      }
+    }
+    return nil
+  }
+
+  private func behind(_ selector: Release.Selector) -> [WorkloadRecord] {
+    let sides = ServiceRelease(primary: selector, candidate: [:])
+    return workloads.filter { sides.side(of: $0, behind: service.name) != nil }
+  }
+
+  private func behind(_ release: Release, _ side: ReleaseSide) -> [WorkloadRecord] {
+    let sides = ServiceRelease(primary: release.baseline, candidate: release.candidate)
+    return workloads.filter { sides.side(of: $0, behind: service.name) == side }
+  }
+
+  private func healthy(_ records: [WorkloadRecord]) -> [WorkloadRecord] { records.filter { $0.health == .healthy } }
+
+  private static func list(_ names: [String]) -> String {
+    names.prefix(namedMax).joined(separator: ", ") + (names.count > namedMax ? " and \(names.count - namedMax) more" : "")
+  }
+}
+
+extension ClusterView {
+  public func workloadRecords(in namespace: String) -> [WorkloadRecord] {
+    registry.workloads(live: Set(aliveNodes)).filter { $0.row.namespace.string == namespace }.map {
+      WorkloadRecord($0, meshAddress: "", outboundPort: nil)
+    }
+  }
+}

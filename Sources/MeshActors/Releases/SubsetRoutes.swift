@@ -1,0 +1,71 @@
+import Consensus
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// The routes of a configuration that name a subset of a Service. A release does not split them, and another selector may take their
+/// endpoints away.
+struct SubsetRoutes: Sendable {
+  struct Route: Hashable, Sendable, CustomStringConvertible {
+    let owner: ObjectKey
+    let subset: String
+
+    var description: String { "\(owner) to subset \(subset)" }
+  }
+
+  private let service: ObjectKey
+  private var routes: Set<Route> = []
+  private var subsets: [(name: String, labels: [String: String])] = []
+
+  /// - Parameter change: one that is yet to be made.
+  init(to service: ObjectKey, in control: ControlState, after change: ConfigurationDecision?) {
+    self.service = service
+    let kinds = [ObjectKind.virtualService.rawValue, ObjectKind.destinationRule.rawValue]
+    let puts = change?.puts ?? []
+    let replaced = Set(puts.map(\.key) + (change?.deletes ?? []))
+    for (key, stored) in control.objects where kinds.contains(key.kind) && !replaced.contains(key) { add(stored.bytes) }
+    for put in puts where kinds.contains(put.key.kind) { add(put.bytes) }
+  }
+
+  /// Spares the decoding of most objects.
+  static func mayName(_ service: ObjectKey, in canonical: [UInt8]) -> Bool {
+    ["\"\(service.name)", "\"subset"].allSatisfy { canonical.firstRange(of: $0.utf8) != nil }
+  }
+
+  private mutating func add(_ canonical: [UInt8]) {
+    guard Self.mayName(service, in: canonical), let object = try? MeshObject.decode(canonical: canonical) else { return }
+    func isService(_ host: String) -> Bool {
+      host == service.name && object.key.namespace == service.namespace
+        || host.hasPrefix("\(service.name).\(service.namespace).svc.")
+    }
+    switch object.spec {
+    case .virtualService(let written):
+      for destination in Self.destinations(of: written) where isService(destination.host) {
+        if let subset = destination.subset, !subset.isEmpty { routes.insert(Route(owner: object.key, subset: subset)) }
+      }
+    case .destinationRule(let rule) where isService(rule.host): subsets += rule.subsets.map { ($0.name, $0.labels) }
+    default: break
+    }
+  }
+
+  /// Those that get requests: a lone destination needs no weight.
+  private static func destinations(of written: VirtualService) -> [VirtualService.Destination] {
+    var all: [VirtualService.Destination] = []
+    for route in written.http.map(\.route) { all += route.filter { route.count == 1 || $0.weight > 0 }.map(\.destination) }
+    for route in written.tcp.map(\.route) + written.tls.map(\.route) {
+      all += route.filter { route.count == 1 || $0.weight > 0 }.map(\.destination)
+    }
+    return all
+  }
+
+  var all: [String] { routes.map(\.description).sorted() }
+
+  /// Those whose subset has workloads among `before`, and none among `after`.
+  func stranded(before: [WorkloadRecord], after: [WorkloadRecord]) -> [Route] {
+    let emptied = subsets.filter { subset in
+      func isMember(_ record: WorkloadRecord) -> Bool { subset.labels.allSatisfy { record.labels[$0.key] == $0.value } }
+      return before.contains(where: isMember) && !after.contains(where: isMember)
+    }.map(\.name)
+    return routes.filter { emptied.contains($0.subset) }.sorted { $0.description < $1.description }
+  }
+}

@@ -1,0 +1,179 @@
+"""Small calls beside a download on a slow line, open streams through a silent minute, and the names of one site's part of a service.
+
+Only --timed judges the figures. Without it, a case asks only that small calls overtake what the buffers could hold.
+"""
+
+import contextlib
+import http.client
+import json
+import socket
+import statistics
+import threading
+import time
+from concurrent import futures
+
+import needs
+import pytest
+from mesh import eventually
+from objects import document
+from site_lab import PORTS, export, laboratory, shared
+from site_network import inside, shell
+
+SLOW = 250_000
+
+
+@pytest.fixture(scope="module")
+def lab(mesh_node, own_host):
+    with laboratory(mesh_node) as lab:
+        lab.east, lab.west = east, west = lab.site("east", 2, listening=(1,)), lab.site("west", 2, dialling=(1,))
+        for site, services in ((east, ("files", "notes", "db")), (west, ("db",))):
+            site.start()
+            for service in services:
+                site.serve(service, "n2")
+                site.apply(export(service))
+        west.command("site", "join", east.invite(west), timeout=120)
+        for service in ("files", "notes", "db"):
+            west.await_import(east, service, 1)
+        east.network.forward(2, PORTS["files"])
+        lab.client = west.client("n2")
+        yield lab
+
+
+class Way:
+    """Calls on kept connections: through a client's proxy, or without the mesh."""
+
+    def __init__(self, connect, host):
+        self.connect, self.host = connect, host
+
+    def open(self):
+        connection = http.client.HTTPConnection(self.host)
+        connection.sock = self.connect()
+        return contextlib.closing(connection)
+
+    def get(self, connection, path):
+        connection.request("GET", path if self.host == "direct" else f"http://{self.host}{path}")
+        response = connection.getresponse()
+        assert response.status == 200
+        return response
+
+    def seconds(self, connection, path="/"):
+        began = time.monotonic()
+        self.get(connection, path).read()
+        return time.monotonic() - began
+
+
+def direct(namespace, address):
+    def connect():
+        with inside(namespace):
+            return socket.create_connection((address, PORTS["files"]), 120)
+
+    return Way(connect, "direct")
+
+
+def beside_a_download(bulk, *ways):
+    """For each way the median time of a small call, and the most bytes of the download that came while one was under way."""
+    received, is_over = [0], threading.Event()
+
+    def download():
+        with bulk.open() as connection:
+            response = bulk.get(connection, "/bytes/100000000")
+            while not is_over.is_set():
+                received[0] += len(response.read1(65536))
+
+    with contextlib.ExitStack() as stack, futures.ThreadPoolExecutor() as pool:
+        connections = [stack.enter_context(way.open()) for way in ways]
+        for way, connection in zip(ways, connections):
+            way.seconds(connection)
+        running = pool.submit(download)
+        try:
+            eventually(lambda: received[0] > 3 * SLOW or running.done(), "the download is under way", 120)
+            results = []
+            for way, connection in zip(ways, connections):
+                calls = [(received[0], way.seconds(connection), received[0], time.sleep(0.07)) for _ in range(25)]
+                results.append((statistics.median(call[1] for call in calls), statistics.median(call[2] - call[0] for call in calls)))
+        finally:
+            is_over.set()
+        running.result()
+        return results
+
+
+def judge(timed, what, plain, results):
+    print(f"\n| {what} | {' and '.join(f'{seconds:.2f} s' for seconds, _ in results)} | {plain:.2f} s without the mesh |", flush=True)
+    assert all(seconds <= 2 * plain or not timed for seconds, _ in results)
+    assert all(passed < SLOW for _, passed in results), results
+
+
+def test_small_calls_overtake_a_download_between_sites(lab, timed):
+    plain, files = direct(lab.west.host("n2"), lab.east.network.public(2)), Way(lab.client.connect, shared("files"))
+    lab.west.network.rate = SLOW
+    try:
+        [(seconds, _)] = beside_a_download(plain, plain)
+        judge(timed, "the same and another service at 2 Mbit/s", seconds, beside_a_download(files, files, Way(lab.client.connect, shared("notes"))))
+    finally:
+        lab.west.network.rate = None
+
+
+def test_small_calls_overtake_a_download_between_two_nodes(lab, timed):
+    needs.programs("tc")
+    plain, files = direct(lab.east.host("n1"), lab.east.addresses["n2"]), Way(lab.east.client("n1").connect, "files")
+    shell("east", f"tc qdisc add dev h1 root tbf rate {SLOW}bps burst 4000 latency 100ms")
+    try:
+        [(seconds, _)] = beside_a_download(plain, plain)
+        judge(timed, "within a site at 2 Mbit/s", seconds, beside_a_download(files, files))
+    finally:
+        shell("east", "tc qdisc del dev h1 root")
+
+
+def test_a_download_on_a_fast_line(lab, timed):
+    files, count = Way(lab.client.connect, shared("files")), 40_000_000 if timed else 4_000_000
+    with files.open() as connection:
+        times = [files.seconds(connection, f"/bytes/{count}") for _ in range(4)]
+    print(f"\n| {count // 1_000_000} MB at 80 ms | {', '.join(f'{seconds:.2f} s' for seconds in times)} |", flush=True)
+    body = bytes(range(256)) * 8000
+    assert lab.client.call(shared("files"), body) == (200, body)
+
+
+def test_a_sites_part_of_a_service_has_a_name(lab):
+    assert [lab.client.place(f"{prefix}{shared('db')}") for prefix in ("", "west.", "east.", "north.")] == ["west", "west", "east", 503]
+    route = document("VirtualService", "files", {"hosts": ["files"], "http": [{"route": [{"destination": {"host": "files", "subset": "v1"}}]}]})
+    rule = document("DestinationRule", "files", {"host": "files", "subsets": [{"name": "v1", "labels": {"version": "v1"}}]})
+    assert "MESH0072" in lab.east.command("apply", "--dry-run", "-f", "-", stdin=f"{json.dumps(rule)}\n---\n{json.dumps(route)}")
+    part = document("VirtualService", "part", {"hosts": [f"east.{shared('db')}"], "http": [{"route": [{"destination": {"host": f"east.{shared('db')}"}}]}]})
+    assert "would be tried on n2" in lab.west.apply(part, options=("--trial", "1m", "--dry-run"))
+    assert "callers of other sites get only the old version" in lab.east.command("rollout", "start", "notes", "--to", "v2")
+
+
+def test_open_streams_outlast_a_silent_minute(lab):
+    idle, busy = lab.client.tunnel(shared("files")), lab.client.tunnel(shared("notes"))
+    assert lab.client.place(shared("files")) == "east"
+    with idle, busy, futures.ThreadPoolExecutor() as pool:
+        lab.west.network.is_cut, end = True, time.monotonic() + 60
+        try:
+            busy.sendall(b"?")
+            posted = pool.submit(lab.client.call, shared("files"), b"once")
+            assert lab.client.place(shared("files")) == 503, "a call that can be sent again does not wait"
+            time.sleep(max(0, end - time.monotonic()))
+        finally:
+            lab.west.network.is_cut = False
+        idle.sendall(b"!")
+        assert (busy.recv(1), idle.recv(1)) == (b"?", b"!")
+        # On a slow machine it may have begun after the site was known to be silent.
+        assert posted.result() == (200, b"once") or posted.result() == (503, b"no healthy upstream")
+    lab.client.reaches(shared("files"), "east")
+
+
+def test_a_restored_site_keeps_its_name(lab):
+    east, west = lab.east, lab.west
+    east.command("backup", backup := f"{east.directory}/backup")
+    for name in list(east.processes):
+        east.kill(name)
+    with east.editing() as file:
+        file.update(cluster="east-2", dataDirectory="restored/{node}", nodes=file["nodes"][:1])
+    del east.addresses["n2"]
+    east.command("restore", backup)
+    east.restart("n1")
+    east.serve("db", "n1")
+    east.command("site", "remove", "west")
+    west.command("site", "remove", "east")
+    west.command("site", "join", east.invite(west), timeout=120)
+    lab.client.reaches(f"east.{shared('db')}", "east")
