@@ -97,9 +97,9 @@ def beside_a_download(bulk, *ways):
         return results
 
 
-def judge(timed, what, plain, results, allowed=0):
+def judge(timed, what, plain, results):
     print(f"\n| {what} | {' and '.join(f'{seconds:.2f} s' for seconds, _ in results)} | {plain:.2f} s without the mesh |", flush=True)
-    assert all(seconds <= max(2 * plain, allowed) or not timed for seconds, _ in results)
+    assert all(seconds <= 2 * plain or not timed for seconds, _ in results)
     assert all(passed < SLOW for _, passed in results), results
 
 
@@ -119,8 +119,7 @@ def test_small_calls_overtake_a_download_between_two_nodes(lab, timed):
     shell("east", f"tc qdisc add dev h1 root tbf rate {SLOW}bps burst 4000 latency 100ms")
     try:
         [(seconds, _)] = beside_a_download(plain, plain)
-        # BBR keeps this queue half empty, so the measure here is the queue's length.
-        judge(timed, "within a site at 2 Mbit/s", seconds, beside_a_download(files, files), allowed=0.15)
+        judge(timed, "within a site at 2 Mbit/s", seconds, beside_a_download(files, files))
     finally:
         shell("east", "tc qdisc del dev h1 root")
 
