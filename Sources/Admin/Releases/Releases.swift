@@ -77,9 +77,10 @@ struct Releases {
     if release.phase.isUnderWay {
       let forecast = SelectorForecast(of: record.service, in: view.control, workloads: workloads)
       let harm = healthy.contains(.canary) ? forecast.harm(ofPromoting: release, workloadsMin: plan?.workloadsMin) : nil
-      notes = forecast.bypasses + (harm.map { ["the promotion will wait: \($0)"] } ?? [])
+      let bypasses = forecast.bypasses
+      notes = bypasses + (harm.map { ["the promotion will wait: \($0)"] } ?? [])
       let judge = release.judges.failures
-      if let cause = forecast.bypasses.first, weight > 0, judge.candidate.requests == 0, judge.baseline.requests == 0 {
+      if let cause = bypasses.first, weight > 0, judge.candidate.requests == 0, judge.baseline.requests == 0 {
         message += "; \(cause)"
       }
       if !view.quorum.isReachable { message = "nothing advances without a quorum; \(message)" }

@@ -162,10 +162,14 @@ public struct EngineContainer: Sendable, Codable {
 }
 
 extension [EngineContainer] {
+  /// By name, and those that have joined another's network last.
+  public var ownersFirst: [EngineContainer] {
+    sorted { ($0.isGuestInNetwork ? 1 : 0, $0.name) < ($1.isGuestInNetwork ? 1 : 0, $1.name) }
+  }
+
   /// The running ones that become workloads: of those that share a network, its owner or else the first.
   public var oneForEachNetwork: [EngineContainer] {
     var seen: Set<NetworkNamespace> = []
-    return sorted { ($0.isGuestInNetwork ? 1 : 0, $0.name) < ($1.isGuestInNetwork ? 1 : 0, $1.name) }
-      .filter { $0.network.map { seen.insert($0).inserted } == true }
+    return ownersFirst.filter { $0.network.map { seen.insert($0).inserted } == true }
   }
 }

@@ -146,8 +146,7 @@ struct HostSurveyor {
     let all = try engine.containers { _, _ in true }
     let captured = Set(all.filter { container in attached.contains { $0.selects(container) } }.compactMap(\.network))
     var networks: [UInt64: String] = [:]
-    return all.sorted { ($0.isGuestInNetwork ? 1 : 0, $0.name) < ($1.isGuestInNetwork ? 1 : 0, $1.name) }.compactMap {
-      container in
+    return all.ownersFirst.compactMap { container in
       guard let process = container.process else { return nil }
       var program = Program(.container, container.name)
       program.alias = container.labels[ComposeLabel.service]

@@ -28,10 +28,11 @@ extension Command {
     var lines: [String] = []
     switch (operands.first, operands.count) {
     case ("install", 1):
-      guard ContainerRuntime.hasEngine || PodmanHook.hasEngine else {
+      let hasDocker = ContainerRuntime.hasEngine
+      guard hasDocker || PodmanHook.hasEngine else {
         throw CommandFailure("docker.service does not run here, and podman is not installed")
       }
-      if ContainerRuntime.hasEngine { lines += try await ContainerRuntime().install(isDryRun: isDryRun) }
+      if hasDocker { lines += try await ContainerRuntime().install(isDryRun: isDryRun) }
       if PodmanHook.hasEngine { lines += try PodmanHook.install(isDryRun: isDryRun) }
     case ("remove", 1):
       let hasScript = access(ContainerRuntime.scriptPath, F_OK) == 0
