@@ -20,8 +20,9 @@ extension ProcessTests {
         return list.contains { $0.id == single.id && $0.state == "used" && $0.usesLeft == 0 && $0.joined == ["n2"] }
       }
 
-      let short = try cluster.makeToken(["--ttl", "1s"])
       let revoked = try cluster.makeToken([])
+      // Last, since a new token removes those that have expired.
+      let short = try cluster.makeToken(["--ttl", "1s"])
       let revoking = try cluster.command(["token", "revoke", revoked.id])
       #expect(revoking.status == 0 && revoking.output.contains("lets nobody in any more"), "\(revoking)")
       #expect(try cluster.command(["token", "revoke", "0000000000000001"]).errors.contains("see: mesh-node token list"))
