@@ -4,6 +4,12 @@ extension ChildProcess {
   /// Runs a program to its end and returns its output and errors; throws them when it fails.
   @discardableResult
   static func output(of arguments: [String], user: HostUser? = nil) throws -> String {
+    let (succeeded, text) = try outcome(of: arguments, user: user)
+    guard succeeded else { throw CommandFailure("\(arguments.joined(separator: " ")) failed: \(text)") }
+    return text
+  }
+
+  static func outcome(of arguments: [String], user: HostUser? = nil) throws -> (succeeded: Bool, output: String) {
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else { throw CommandFailure("pipe: \(errorText(errno))") }
     defer { close(ends[0]) }
@@ -17,8 +23,6 @@ extension ChildProcess {
     }
     var status: Int32 = 0
     waitpid(child.pid, &status, 0)
-    let text = String(decoding: bytes, as: UTF8.self)
-    guard status == 0 else { throw CommandFailure("\(arguments.joined(separator: " ")) failed: \(text)") }
-    return text
+    return (status == 0, String(decoding: bytes, as: UTF8.self))
   }
 }

@@ -52,6 +52,12 @@ final class ApplicationNetwork {
     try nftables.load(Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true))
   }
 
+  /// Resets the connections that wait to be accepted, and refuses further ones. Their clients would hang once the engine has taken
+  /// the container's network down.
+  func stopListening() {
+    for socket in maker.sockets { shutdown(socket, Int32(SHUT_RD)) }
+  }
+
   /// Before each registration, for which the node comes for the sockets.
   func expectNode() { maker.expectNode() }
 
@@ -95,7 +101,7 @@ final class ApplicationNetwork {
 /// Answers the node, which asks by one byte: for so many new sockets, for another kind of them, or for those that listen.
 private final class SocketMaker: @unchecked Sendable {
   private let door = cl_private_network_door()
-  private let sockets: [Int32]
+  let sockets: [Int32]
   private let isV6: Bool
   private let client: AdminClient
   private var nodes: [Int32] = []

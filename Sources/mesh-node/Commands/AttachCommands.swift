@@ -217,8 +217,10 @@ extension Command {
       client: client, request: request, command: [], user: nil, stopTimeout: .zero, workloadSocket: "", network: network,
       container: container, follower: follower
     ).run()
+    guard container.hasEnded else { return status }
+    network.stopListening()
     // Until the node has dropped the workload, its connects need the rules and routes to be refused instead of hanging.
-    if container.hasEnded { withExtendedLifetime(network) { pause(.milliseconds(500)) } }
+    withExtendedLifetime(network) { pause(.milliseconds(500)) }
     return status
   }
 }

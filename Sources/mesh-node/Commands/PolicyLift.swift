@@ -12,17 +12,17 @@ struct PolicyLift {
     let (client, format, isDryRun) = (try AdminClient(arguments), try arguments.format, arguments.flag("dry-run"))
     let revision = try client.call(AdminAPI.status).revision
     let all = try client.objects("kind=AuthorizationPolicy,PeerAuthentication")
-    let chosen = all.filter { arguments.namespaceFilter ?? $0.namespace == $0.namespace }
+    func isChosen(_ object: StoredObjectInfo) -> Bool { arguments.namespaceFilter ?? object.namespace == object.namespace }
     let obstacles = try client.call(AdminAPI.liftObstacles)
-    for object in chosen {
+    for object in all where isChosen(object) {
       guard let kept = Self.entry(of: object, in: obstacles.staying) else { continue }
       let reason =
         kept.gateways.isEmpty ? "selects no workload that runs" : "guards \(kept.gateways.joined(separator: " and "))"
       note("\(Self.title(object)) stays, as it \(reason)")
     }
     let ofWorkloads = all.filter { Self.entry(of: $0, in: obstacles.staying) == nil }
-    let lifted = ofWorkloads.filter(chosen.contains)
-    for wide in ofWorkloads where !chosen.contains(wide) && wide.namespace == "istio-system" {
+    let lifted = ofWorkloads.filter(isChosen)
+    for wide in ofWorkloads where !isChosen(wide) && wide.namespace == "istio-system" {
       note("\(Self.title(wide)) holds for the whole mesh, and may now refuse calls that the lifted policies admitted")
     }
     try judgeGateways(losing: lifted, obstacles)

@@ -5,6 +5,7 @@
 
 import collections
 import contextlib
+import http.client
 import json
 import statistics
 import threading
@@ -181,6 +182,29 @@ def test_an_update_fails_no_request(site):
             host.compose("shop", "up -d --wait api", VERSION=version, REPLICAS=replicas)
             eventually(lambda version=version: version in results, "the new version answers", 120)
     host.compose("shop", "up -d --wait api")
+
+
+def test_no_client_hangs_when_the_container_of_a_published_port_restarts(site):
+    host, results = site.front, []
+
+    def get():
+        try:
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{host.address}:8080", timeout=100) as response:
+                results.append(response.status)
+        except (OSError, http.client.HTTPException) as error:
+            results.append(getattr(error, "reason", error))
+
+    restarts = threading.Thread(target=lambda: [host.compose("shop", "restart web") for _ in range(3)])
+    threads = [restarts]
+    restarts.start()
+    while restarts.is_alive():
+        threads.append(threading.Thread(target=get))
+        threads[-1].start()
+        restarts.join(0.02)
+    for thread in threads:
+        thread.join()
+    assert not [result for result in results if isinstance(result, TimeoutError)], collections.Counter(map(str, results))
+    host.await_workloads("shop", *SERVICES)
 
 
 @pytest.mark.whole

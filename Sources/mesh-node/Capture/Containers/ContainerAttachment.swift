@@ -8,7 +8,7 @@ extension AttachedContainers {
   /// As long as `mesh-workload@.service` waits for a registration.
   private static let captureTimeout: Duration = .seconds(30)
 
-  /// The engine that has the containers, or else the only one of this host.
+  /// The engine that has the containers, or else the only one of this host. podman's socket is started only where it is needed.
   func findEngine(socketPath: String?) throws -> (engine: ContainerEngine, containers: [EngineContainer]) {
     if let socketPath {
       guard socketPath.hasPrefix("/") else { throw UsageError("--engine-socket is an absolute path, not '\(socketPath)'") }
@@ -18,6 +18,7 @@ extension AttachedContainers {
     var found: [(engine: ContainerEngine, containers: [EngineContainer])] = []
     var failure: (any Error)?
     for engine in [ContainerEngine.docker, .podman] {
+      if !(found.first?.containers.isEmpty ?? true), !engine.hasSocket { continue }
       if let unit = engine.socketUnit, Systemctl.isRunning, try Systemctl.property("LoadState", of: unit) == "loaded" {
         try Systemctl.run("start", unit)
       }
@@ -28,6 +29,8 @@ extension AttachedContainers {
     if having.count == 1 { return having[0] }
     if let failure { throw failure }
     if found.count == 1 { return found[0] }
+    // A project that is not up yet is most likely Docker's.
+    if case .project = selector, having.isEmpty, let docker = found.first { return docker }
     let sockets = "\(ContainerEngine.docker.socketPath) and \(ContainerEngine.podman.socketPath)"
     throw CommandFailure("\(found.isEmpty ? "neither" : "each") of \(sockets) has an engine; name one: --engine-socket PATH")
   }

@@ -91,7 +91,8 @@ final class EngineWatch: @unchecked Sendable {
     interfaces = NetworkNamespace.ownInterfaces
     nextLook = .now + Self.tick
     do {
-      guard events != nil || !plan.engine.isStopped else { throw CommandFailure("the container engine is stopped") }
+      // Docker still sends events while it stops, when a new connection would already start it again.
+      guard !plan.engine.isStopped else { throw CommandFailure("the container engine is stopped") }
       if events == nil { events = try? plan.engine.events() }
       let containers = try plan.engine.containers(plan.selector).filter(plan.selects)
       if let closed {

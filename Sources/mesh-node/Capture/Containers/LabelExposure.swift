@@ -20,6 +20,7 @@ final class LabelExposure: Sendable {
 
   /// The usual causes, a missing issuer or quorum, take a person to mend.
   private static let retryInterval: Duration = .seconds(10)
+  private static let reasonLengthMax: Int = 600
 
   private let states: Mutex<[Wish: State]> = Mutex([:])
 
@@ -54,19 +55,19 @@ final class LabelExposure: Sendable {
     guard !hosts.isEmpty, let request = try? plan.request(for: container) else { return nil }
     let options = plan.place + ["--namespace=\(plan.namespace)"] + (request.port == 0 ? [] : ["--port=\(request.port)"])
     return Wish(
-      service: request.service, hosts: hosts, arguments: ["expose", "--no-wait"] + options + ["--", request.service] + hosts)
+      service: request.service, hosts: hosts,
+      arguments: ["expose", "--no-wait", "--output=json"] + options + ["--", request.service] + hosts)
   }
 
   private func start(_ wish: Wish, after failure: String?) {
     states.withLock { $0[wish] = .running(after: failure) }
     BackgroundThread {
-      var state = State.done
-      do { try ChildProcess.output(of: [ProgramArguments.all[0]] + wish.arguments) } catch {
-        let lines = ((error as? CommandFailure)?.message ?? "\(error)").split(separator: "\n")
-        let reason =
-          lines.compactMap { line in line.firstRange(of: "error: ").map { line[$0.upperBound...] } }.first ?? lines.last
-        state = .failed(String((reason ?? "").prefix(300)), retry: .now + Self.retryInterval)
+      let outcome: (succeeded: Bool, output: String)
+      do { outcome = try ChildProcess.outcome(of: [ProgramArguments.all[0]] + wish.arguments) } catch {
+        outcome = (false, "\(error)")
       }
+      let reason = outcome.output.split(separator: "\n").joined(separator: "; ").prefix(Self.reasonLengthMax)
+      let state: State = outcome.succeeded ? .done : .failed(String(reason), retry: .now + Self.retryInterval)
       self.states.withLock { $0[wish] = state }
     }.detach()
   }
