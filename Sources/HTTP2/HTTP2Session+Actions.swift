@@ -131,7 +131,7 @@ extension HTTP2Session {
       stream.hasBody = true
       if stream.pending >= limits.frameBytes, !stream.isBulk, limits.sharesBandwidth, role == .server {
         stream.isBulk = true
-        SessionOptions.letTakeTurns(stream.id, in: session)
+        _ = SessionOptions.letTakeTurns(stream.id, in: session, isBulk: true)
       }
       resume(stream)
     }

@@ -74,7 +74,7 @@ public final class HTTP2Session {
   @exclusivity(unchecked) var flight: FlightWindow?
   /// Of this `send`, and so of a DATA frame. On a slow line, a whole frame would hold the other streams up.
   @exclusivity(unchecked) var dataBytesMax: Int = .max
-  private static let dataBytesMin: Int = 4096
+  private static let dataBytesMin: Int = 1024
 
   enum Shutdown { case none, announced, final }
 
@@ -134,7 +134,7 @@ public final class HTTP2Session {
     if role == .server {
       entries.append(entry(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, limits.concurrentStreams))
       if allowsExtendedConnect { entries.append(entry(NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL, 1)) }
-      entries.append(entry(NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1))
+      entries.append(entry(SessionOptions.noTreePriorities, 1))
     } else {
       entries.append(entry(NGHTTP2_SETTINGS_ENABLE_PUSH, 0))
     }

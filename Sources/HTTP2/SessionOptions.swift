@@ -4,6 +4,9 @@ import Glibc
 /// The library's options. Protections that only some builds have are found by symbol: distributions back-port them without
 /// changing the version.
 struct SessionOptions {
+  /// SETTINGS_NO_RFC7540_PRIORITIES, which the headers of 1.43 lack.
+  static let noTreePriorities: nghttp2_settings_id = nghttp2_settings_id(rawValue: 9)
+
   private(set) var pointer: OpaquePointer?
 
   init(_ limits: HTTP2Limits) {
@@ -21,11 +24,11 @@ struct SessionOptions {
 
   func delete() { nghttp2_option_del(pointer) }
 
-  /// Without that function, the library has no priorities of RFC 9218, and all streams take turns anyway.
-  static func letTakeTurns(_ stream: Int32, in session: OpaquePointer?) {
-    // `nghttp2_extpri`: less urgent than the default, and incremental.
-    var priority: (UInt32, Int32) = (4, 1)
-    _ = withUnsafeBytes(of: &priority) { Optionals.shared.setPriority?(session, stream, $0.baseAddress, 1) }
+  /// Before 1.49, the library has no priorities of RFC 9218, and all streams take turns anyway. Returns the library's result.
+  static func letTakeTurns(_ stream: Int32, in session: OpaquePointer?, isBulk: Bool) -> Int32 {
+    // `nghttp2_extpri`: the default urgency or the next lower one, and incremental.
+    var priority: (UInt32, Int32) = (isBulk ? 4 : 3, 1)
+    return withUnsafeBytes(of: &priority) { Optionals.shared.setPriority?(session, stream, $0.baseAddress, 1) } ?? 0
   }
 
   private struct Optionals: Sendable {

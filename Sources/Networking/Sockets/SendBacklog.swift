@@ -9,9 +9,14 @@ public struct SendBacklog: Sendable {
   private static let unsentOffset: Int = 144
   private static let rateOffset: Int = 160
 
+  /// About one packet. A TLS record is read only when all of it has come, and streams take turns between records.
+  private static let pieceMin: Int = 1_300
+
   /// Bytes that may be written before the kernel is asked again.
   private var credit: Int = 16 << 10
   private var lowWater: Int32 = 0
+  /// Of one write, once the line has been found full.
+  private var piece: Int = .max
   /// The socket will become writable, and the writer has to go on then.
   public private(set) var isWaiting: Bool = false
 
@@ -26,7 +31,7 @@ public struct SendBacklog: Sendable {
   /// The bytes to write now; 0 until the socket is writable again.
   @inline(__always) public mutating func room(in descriptor: Int32) -> Int {
     if credit <= 0 { ask(descriptor) }
-    return credit
+    return min(credit, piece)
   }
 
   @inline(__always) public mutating func wrote(_ count: Int) { credit &-= count }
@@ -38,7 +43,7 @@ public struct SendBacklog: Sendable {
     credit = target
     let isFull = unsent >= target / 2
     if isFull || lowWater != 0, lowWater != target {
-      lowWater = Int32(target)
+      (lowWater, piece) = (Int32(target), max(Self.pieceMin, target / 4))
       _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, &lowWater, socklen_t(MemoryLayout<Int32>.size))
     }
     guard isFull else { return }

@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// Says how long a TCP connection waits for a peer that acknowledges nothing.
 public enum SilentLine {
@@ -18,7 +19,7 @@ public enum SilentLine {
   }
 
   private static func set(_ option: Int32, to time: Duration, on descriptor: Int32) {
-    var value = Int32(clamping: time.components.seconds * 1000 + time.components.attoseconds / 1_000_000_000_000_000)
+    var value = Int32(clamping: Int64(time.inMilliseconds))
     _ = setsockopt(descriptor, Int32(IPPROTO_TCP), option, &value, socklen_t(MemoryLayout<Int32>.size))
   }
 }
