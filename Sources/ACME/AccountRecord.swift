@@ -7,11 +7,18 @@ public struct AccountRecord: Hashable, Sendable {
   public internal(set) var problem: String?
   var failures: Int = 0
   var pauseEnd: Int64 = 0
+  /// The latest version among the issuer's certificates when it failed. Nil where no later change ends the pause.
+  var certificateVersion: UInt64?
 
   public init() {}
 
+  /// False where the settings have changed, or a certificate has since a failure.
+  public func isCurrent(for wanted: String, certificateVersion latest: UInt64) -> Bool {
+    wanted == request && (url != nil || latest <= certificateVersion ?? .max)
+  }
+
   /// When to register; nil when the account is there.
-  public func due(for wanted: String) -> Int64? { wanted != request ? 0 : url == nil ? pauseEnd : nil }
+  public var due: Int64? { url == nil ? pauseEnd : nil }
 
   public mutating func register(_ account: String, thumbprint: String, for wanted: String) {
     self = AccountRecord()
@@ -19,8 +26,9 @@ public struct AccountRecord: Hashable, Sendable {
   }
 
   /// Also for an account that the authority has forgotten.
-  public mutating func fail(_ error: ACMEProblem, for wanted: String, at now: Int64) {
+  public mutating func fail(_ error: ACMEProblem, for wanted: String, certificateVersion: UInt64, at now: Int64) {
     if wanted != request { failures = 0 }
+    self.certificateVersion = error.retryAfter == nil ? certificateVersion : nil
     let pause = ACMELimits.registrationPauses[min(failures, ACMELimits.registrationPauses.count - 1)]
     (request, url, problem, pauseEnd) = (wanted, nil, error.text, now + max(pause, error.retryAfter ?? 0))
     failures += 1

@@ -34,8 +34,12 @@ public enum DNSRequest {
   /// Seconds by which the clocks may differ, as RFC 8945 recommends.
   private static let fudge: UInt16 = 300
 
-  public static func question(_ type: RecordType, of name: String, id: UInt16) throws(ACMEProblem) -> [UInt8] {
-    try numbers(id, recursionDesired, 1, 0, 0, 0) + wire(name) + numbers(type.rawValue, internetClass)
+  /// - Parameter signer: a server with views may choose the view by the key.
+  public static func question(
+    _ type: RecordType, of name: String, id: UInt16, signer: Signer? = nil, at now: Int64 = 0
+  ) throws(ACMEProblem) -> [UInt8] {
+    let body: [UInt8] = try wire(name) + numbers(type.rawValue, internetClass)
+    return try message(id, head: numbers(id, recursionDesired, 1, 0, 0), body, signer: signer, at: now)
   }
 
   /// Adds or deletes one value, and leaves the others of the name: a name and its wildcard are proven under the same one.
@@ -49,7 +53,14 @@ public enum DNSRequest {
     body.uint32(adds ? timeToLive : 0)
     body.uint16(UInt16(value.count + 1))
     body.raw([UInt8(value.count)] + value)
-    let unsigned = numbers(id, updateCode, 1, 0, 1, 0) + body.bytes
+    return try message(id, head: numbers(id, updateCode, 1, 0, 1), body.bytes, signer: signer, at: now)
+  }
+
+  /// - Parameter head: without the number of additional records.
+  private static func message(_ id: UInt16, head: [UInt8], _ body: [UInt8], signer: Signer?, at now: Int64) throws(ACMEProblem)
+    -> [UInt8]
+  {
+    let unsigned: [UInt8] = head + numbers(0) + body
     guard let signer else { return unsigned }
     let owner = try wire(signer.keyName)
     var stamp = ByteWriter(appendingTo: try wire(signer.algorithm))
@@ -59,7 +70,7 @@ public enum DNSRequest {
     let code = signer.authenticate([unsigned, owner, numbers(anyClass, 0, 0), stamp.bytes, numbers(0, 0)].flatMap(\.self))
     let data = [stamp.bytes, numbers(UInt16(code.count)), code, numbers(id, 0, 0)].flatMap(\.self)
     let record = [owner, numbers(signatureType, anyClass, 0, 0, UInt16(data.count)), data].flatMap(\.self)
-    return numbers(id, updateCode, 1, 0, 1, 1) + body.bytes + record
+    return head + numbers(1) + body + record
   }
 
   private static func numbers(_ values: UInt16...) -> [UInt8] { values.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } }

@@ -29,13 +29,17 @@ extension Issuance {
     case key([UInt8])
     case placed(HTTPURL)
     case order(ACMEOrder, [ACMEAuthorization])
+    /// The zone's own servers answer without a record that the validation needs.
+    case unpublished(ACMEProblem)
+    /// The order cannot lead to a certificate for its key.
+    case lost(ACMEProblem)
     case failed(ACMEProblem)
   }
 
   /// - Parameter goal: nil when the certificate is gone, or cannot be ordered.
   public func next(_ goal: IssuanceGoal?, at now: Int64) -> Step {
     if !leftovers.isEmpty { return .cleanUp(leftovers) }
-    if order != nil, goal?.request != request { return .note }
+    if let order, goal?.request != request, !order.mayBeSigned || order.subject != goal?.subject { return .note }
     guard let goal else {
       // Otherwise deleting a Certificate and applying it again would lift the limits.
       let end = max(validations.map { $0.time + ACMELimits.validationWindow }.max() ?? 0, embargo)
@@ -86,18 +90,18 @@ extension Issuance {
     }
     guard let goal, step != .note else { return dropOrder() }
     switch (step, outcome) {
-    case (_, .inspected(let found)): take(found, goal)
+    case (_, .inspected(let found)): take(found, goal, at: now)
     case (_, .window(let window, let retryAfter)): take(window, retryAfter: retryAfter, at: now, draw: draw)
     case (.askForWindow, _): take(nil, retryAfter: nil, at: now, draw: draw)
-    case (_, .key(let key)): order = Order(key: key, since: now)
+    case (_, .key(let key)): order = Order(key: key, since: now, subject: goal.subject)
     case (_, .placed(let url)):
       order?.url = url.description
       enter(.placed, at: now)
     case (_, .order(let state, let authorizations)): take(state, authorizations, goal, at: now)
-    case (.check, .failed(let warning)):
-      order?.warning = warning.text
-      if now - (order?.since ?? 0) >= ACMELimits.selfCheckMax { beginValidation(goal, at: now) }
-    case (_, .failed(let problem)): stumble(over: problem, at: now)
+    case (_, .unpublished(let warning)): wait(with: warning, for: ACMELimits.propagationMax, goal, at: now)
+    case (.check, .failed(let warning)): wait(with: warning, for: ACMELimits.selfCheckMax, goal, at: now)
+    case (_, .lost(let problem)): fail(problem.text, at: now)
+    case (_, .failed(let problem)): stumble(over: problem, goal, at: now)
     case (.present, .done): enter(.presented, at: now)
     case (.check, .done):
       order?.warning = nil
@@ -111,10 +115,18 @@ extension Issuance {
     }
   }
 
-  private mutating func take(_ found: Held?, _ goal: IssuanceGoal) {
-    if goal.server != server { embargo = 0 }
-    // Whoever has corrected the settings need not wait.
-    if goal.request != request { (failures, problem, pauseEnd) = embargo > 0 ? (failures, problem, embargo) : (0, nil, 0) }
+  private mutating func wait(with warning: ACMEProblem, for timeout: Int64, _ goal: IssuanceGoal, at now: Int64) {
+    order?.warning = warning.text
+    if now - (order?.since ?? 0) >= timeout { beginValidation(goal, at: now) }
+  }
+
+  private mutating func take(_ found: Held?, _ goal: IssuanceGoal, at now: Int64) {
+    // Whoever has corrected the settings need not wait, unless the authority has asked for that.
+    if goal.request != request, embargo > now, embargoScope == goal.scope {
+      (problem, pauseEnd) = (problem ?? "the authority has asked for a pause", embargo)
+    } else if goal.request != request {
+      (failures, problem, pauseEnd) = (0, nil, 0)
+    }
     if found != held { advice = Advice() }
     (request, issuer, server, secretVersion, held) = (goal.request, goal.issuer, goal.server, goal.secretVersion, found)
   }
@@ -131,7 +143,8 @@ extension Issuance {
 
   private mutating func take(_ state: ACMEOrder, _ authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64) {
     guard var current = order else { return }
-    if current.stumbles > 0 { (current.stumbles, current.warning) = (0, nil) }
+    if current.stumbles + current.failures > 0 { current.warning = nil }
+    (current.stumbles, current.failures, current.refusals) = (0, 0, 0)
     order = current
     let valid = Set(authorizations.filter { $0.status == .valid }.map(\.name))
     let isProven = state.status != .pending && state.status != .invalid
@@ -149,10 +162,21 @@ extension Issuance {
       enter(.validated, at: now)
     } else if current.phase == .placed {
       choose(among: authorizations.filter { $0.status == .pending }, goal, at: now)
+    } else if current.mayBeSigned, state.status == .processing || state.status == .valid {
+      awaitIssuance(since: current.since, retryAfter: state.retryAfter, at: now)
     } else if now - current.since >= ACMELimits.pollingMax {
       if let open = authorizations.first(where: { $0.status != .valid }) { return fail(validating: open, at: now) }
       fail("the authority has not issued the certificate within \(ACMELimits.pollingMax) s", at: now)
     }
+  }
+
+  private mutating func awaitIssuance(since: Int64, retryAfter: Int64?, at now: Int64) {
+    guard now - since < ACMELimits.issuanceMax else { return fail("the authority has not issued it within a week", at: now) }
+    let isSlow: Bool = now - since >= ACMELimits.pollingMax
+    if isSlow { order?.warning = "it takes longer than usual, and the order is kept" }
+    let usual: Int64 = isSlow ? ACMELimits.issuancePauses.lowerBound : 0
+    let pause: Int64 = min(retryAfter ?? usual, ACMELimits.issuancePauses.upperBound)
+    if pause > 0 { pauseEnd = now + pause }
   }
 
   /// Validations that have succeeded do not count.
@@ -207,21 +231,22 @@ extension Issuance {
     order = current
   }
 
-  private mutating func stumble(over error: ACMEProblem, at now: Int64) {
-    guard error.isTransient, var current = order else { return fail(error.text, retryAfter: error.retryAfter, at: now) }
-    current.warning = error.text
-    current.stumbles += 1
-    if current.stumbles <= ACMELimits.stumblesMax {
-      pauseEnd = now + max(1 << Int64(current.stumbles - 1), error.retryAfter ?? 0)
+  private mutating func stumble(over error: ACMEProblem, _ goal: IssuanceGoal, at now: Int64) {
+    if var current = order, error.mayPass(ofPlacedOrder: current.phase != .keyed), current.stumbles < ACMELimits.stumblesMax {
+      pauseEnd = now + max(1 << Int64(current.stumbles), error.retryAfter ?? 0)
+      (current.warning, current.stumbles) = (error.text, current.stumbles + 1)
       order = current
       return
     }
-    fail(error.text, retryAfter: error.retryAfter, at: now)
-    // The certificate may exist already, and count against the authority's limits.
-    if current.phase == .validated || current.phase == .issued {
-      (current.stumbles, current.since) = (0, pauseEnd)
-      order = current
+    let former: Order? = order
+    fail(error.text, at: now)
+    if let retryAfter = error.retryAfter {
+      (embargo, embargoScope, pauseEnd) = (now + retryAfter, goal.scope, max(pauseEnd, now + retryAfter))
     }
+    guard var kept = former, kept.mayBeSigned, now - kept.since < ACMELimits.issuanceMax else { return }
+    (kept.warning, kept.stumbles, kept.failures) = (error.text, 0, kept.failures + 1)
+    if error.isRefusal { kept.refusals += 1 }
+    if kept.refusals <= ACMELimits.refusalsMax { order = kept }
   }
 
   private mutating func fail(validating authorization: ACMEAuthorization, at now: Int64) {
@@ -238,11 +263,12 @@ extension Issuance {
     fail("\(authorization.name) has failed \(kind?.rawValue ?? "its validation"): \(reason.prefix(400))\(advice)", at: now)
   }
 
-  private mutating func fail(_ reason: String, retryAfter: Int64? = nil, at now: Int64) {
+  private mutating func fail(_ reason: String, at now: Int64) {
     dropOrder()
     problem = ACMEProblem(reason).text
-    embargo = retryAfter.map { now + $0 } ?? 0
-    pauseEnd = max(now + ACMELimits.pauses[min(failures, ACMELimits.pauses.count - 1)], embargo)
+    var pause: Int64 = ACMELimits.pauses[min(failures, ACMELimits.pauses.count - 1)]
+    if let held, held.notAfter > now { pause = min(pause, max(ACMELimits.urgentPause, (held.notAfter - now) / 4)) }
+    pauseEnd = now + pause
     failures += 1
   }
 

@@ -42,6 +42,14 @@ public struct Issuance: Hashable, Sendable {
     var stumbles: Int = 0
     /// What delays it.
     public internal(set) var warning: String?
+    /// The goal's, when it began.
+    var subject: String = ""
+    /// Attempts in a row that have failed since it was finalized, and those of them that the authority has refused.
+    var failures: Int = 0
+    var refusals: Int = 0
+
+    /// The certificate may exist, and count against the authority's limits.
+    var mayBeSigned: Bool { phase == .validated || phase == .issued }
   }
 
   public struct Validation: Hashable, Sendable {
@@ -80,8 +88,9 @@ public struct Issuance: Hashable, Sendable {
   public internal(set) var failures: Int = 0
   public internal(set) var problem: String?
   public internal(set) var pauseEnd: Int64 = 0
-  /// The end of the authority's `Retry-After`, which no change of the settings lifts while the server stays.
+  /// The end of the authority's `Retry-After`, and the goal's `scope` that it holds for.
   var embargo: Int64 = 0
+  var embargoScope: String = ""
   var server: String = ""
   var issuedAt: Int64 = 0
 
@@ -96,6 +105,11 @@ public struct Issuance: Hashable, Sendable {
     let usual = held.notAfter - life / (life < ACMELimits.shortLife ? 2 : 3)
     let youth = min(max(2, life / 20), ACMELimits.youthMax)
     return max([written, advised].compactMap(\.self).min() ?? usual, issuedAt + youth)
+  }
+
+  /// Whether an order is kept through the pause after a failure.
+  public func keepsFailedOrder(at now: Int64) -> Bool {
+    order.map { $0.failures > 0 && $0.stumbles == 0 } == true && pauseEnd > now
   }
 
   /// The challenges that gateways have to answer now.
@@ -143,6 +157,16 @@ public struct IssuanceGoal: Sendable {
   public var thumbprint: String?
   /// Those of other certificates, of any account.
   public var validations: [Issuance.Validation] = []
+  /// The algorithm and size of the key, and what else the certificate has besides its names.
+  public var form: String = ""
+
+  private var names: String { ways.keys.sorted().joined(separator: " ") }
+  /// What an authority's limits are counted for.
+  var scope: String { String(FNV1a.hash("\(server) \(issuer) \(names)".utf8), radix: 16) }
+  /// A signed certificate fits every goal with the same.
+  var subject: String { String(FNV1a.hash("\(scope) \(form)".utf8), radix: 16) }
+  /// An authority may answer two orders with the same by one, and then signs only one key.
+  public var orderName: String { "\(server) \(thumbprint ?? "") \(names)" }
 
   public init(request: String, issuer: String, server: String, secretVersion: UInt64, ways: [String: Way]) {
     (self.request, self.issuer, self.server, self.secretVersion, self.ways) = (request, issuer, server, secretVersion, ways)

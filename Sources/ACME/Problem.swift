@@ -9,6 +9,8 @@ public struct ACMEProblem: Error, Hashable, Sendable {
   public let isTransient: Bool
   /// Seconds.
   public private(set) var retryAfter: Int64?
+  /// Of the authority's response.
+  private(set) var status: Int?
 
   public init(_ text: String, isTransient: Bool = false) {
     let scalars = text.unicodeScalars.prefix(ACMELimits.problemCharactersMax)
@@ -24,8 +26,17 @@ public struct ACMEProblem: Error, Hashable, Sendable {
     self.init(
       "the authority answers: \(words)", isTransient: status >= 500 || type == "badNonce" || type == "accountDoesNotExist")
     self.type = status == 429 ? "rateLimited" : type
-    self.retryAfter = retryAfter
+    (self.status, self.retryAfter) = (status, retryAfter)
   }
+
+  /// Whether to repeat a step in a moment. A replica of the authority may not know a new order yet.
+  func mayPass(ofPlacedOrder isPlaced: Bool) -> Bool {
+    if let retryAfter, retryAfter > ACMELimits.shortRetryMax { return false }
+    return isTransient || status == 429 && retryAfter != nil || isPlaced && (status == 404 || status == 429)
+  }
+
+  /// The authority works, and has said no.
+  var isRefusal: Bool { status.map { $0 < 500 && $0 != 429 } ?? false }
 
   private static func type(of document: JSONValue?) -> String {
     String(document?["type"]?.string?.split(separator: ":").last?.prefix(40) ?? "")

@@ -46,7 +46,8 @@ extension Issuance {
       order = Order(
         key: key, phase: phase, since: item.time("since") ?? 0, url: item.words("url"),
         challenges: item.challenges("challenges"),
-        stumbles: Int(item.time("stumbles") ?? 0), warning: item["warning"]?.string)
+        stumbles: Int(item.time("stumbles") ?? 0), warning: item["warning"]?.string, subject: item.words("subject"),
+        failures: Int(item.time("failures") ?? 0), refusals: Int(item.time("refusals") ?? 0))
     }
     leftovers = json.challenges("leftovers")
     let ofIssuer: String = Validation.account(issuer, at: server)
@@ -56,13 +57,14 @@ extension Issuance {
     failedKind = ChallengeKind(rawValue: json.words("failedKind"))
     (failures, problem) = (Int(json.time("failures") ?? 0), json["problem"]?.string)
     (pauseEnd, embargo, issuedAt) = (json.time("pauseEnd") ?? 0, json.time("embargo") ?? 0, json.time("issuedAt") ?? 0)
+    embargoScope = json.words("embargoScope")
   }
 
   public var record: [UInt8] {
     var fields: [String: JSONValue?] = [
       "request": .string(request), "issuer": .string(issuer), "server": .string(server), "leftovers": JSONValue(leftovers),
       "failures": .count(failures), "pauseEnd": .count(pauseEnd), "embargo": .count(embargo), "issuedAt": .count(issuedAt),
-      "nextQuestion": .count(advice.nextQuestion),
+      "nextQuestion": .count(advice.nextQuestion), "embargoScope": .string(embargoScope),
     ]
     let times: [String: Int64?] = [
       "notBefore": held?.notBefore, "notAfter": held?.notAfter, "windowStart": advice.window?.lowerBound,
@@ -78,7 +80,8 @@ extension Issuance {
       fields["order"] = JSONValue.fields([
         "key": .string(Base64.encode(order.key)), "phase": .string(order.phase.rawValue), "since": .count(order.since),
         "url": .string(order.url), "challenges": JSONValue(order.challenges), "stumbles": .count(order.stumbles),
-        "warning": order.warning.map(JSONValue.string),
+        "warning": order.warning.map(JSONValue.string), "subject": .string(order.subject), "failures": .count(order.failures),
+        "refusals": .count(order.refusals),
       ])
     }
     return JSONValue.fields(fields).text
@@ -92,12 +95,14 @@ extension AccountRecord {
       json.words("request"), json["url"]?.string, json.words("thumbprint"), json["problem"]?.string
     )
     (failures, pauseEnd) = (Int(json.time("failures") ?? 0), json.time("pauseEnd") ?? 0)
+    certificateVersion = json["certificateVersion"]?.unsigned
   }
 
   public var record: [UInt8] {
     JSONValue.fields([
       "request": .string(request), "url": url.map(JSONValue.string), "thumbprint": .string(thumbprint),
       "problem": problem.map(JSONValue.string), "failures": .count(failures), "pauseEnd": .count(pauseEnd),
+      "certificateVersion": certificateVersion.map { JSONValue.count($0) },
     ]).text
   }
 }

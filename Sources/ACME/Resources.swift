@@ -44,9 +44,13 @@ public struct ACMEOrder: Hashable, Sendable {
   public let finalize: HTTPURL?
   public let certificate: HTTPURL?
   let problem: String?
+  /// Seconds.
+  let retryAfter: Int64?
 
-  public init(parsing bytes: [UInt8]) throws(ACMEProblem) {
+  public init(parsing bytes: [UInt8], retryAfter: Int64? = nil) throws(ACMEProblem) {
     let json = try JSONValue(document: bytes, of: "order")
+    guard json["status"]?.string != nil else { throw ACMEProblem("the authority's order has no status") }
+    self.retryAfter = retryAfter
     let listed = json["authorizations"]?.array ?? []
     status = ACMEStatus(of: json)
     authorizations = listed.compactMap(\.url)

@@ -213,6 +213,12 @@ public final class ProxyRuntime: Sendable {
     }
   }
 
+  public func run(_ call: GatewayBackendCall) async -> GatewayBackendCall.Outcome {
+    await withCheckedContinuation { continuation in
+      workers[0].loop.post { [worker = workers[0]] in call.run(on: worker.value) { continuation.resume(returning: $0) } }
+    }
+  }
+
   // MARK: Filters
 
   /// Returns when the workers have started the plug-ins that waited for these modules.

@@ -98,6 +98,12 @@ extension MeshSnapshot {
     services.indices.filter { isWanted(services[$0]) }.min { services[$0].precedes(services[$1]) }
   }
 
+  /// The index of the service `NAMESPACE/NAME`. This site's own comes before the one of all sites.
+  public func service(withID id: String) -> Int? {
+    func has(_ service: Service) -> Bool { "\(service.namespace)/\(service.name)" == id }
+    return firstService { has($0) && $0.origin != .serviceImport } ?? firstService(where: has)
+  }
+
   /// Hosts of services and of their instances that wait for a virtual address.
   public var hostsAwaitingAddress: [String] {
     addressless.map { services[$0] }.filter(\.awaitsAddress).map(\.host)

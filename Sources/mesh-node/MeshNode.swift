@@ -15,7 +15,7 @@ struct MeshNode {
     .dashboard, .members, .roles, .sites, .status, .services, .workloads, .top, .edges, .tap, .explain, .describe, .config,
     .apply, .get, .edit, .delete, .analyze, .export, .history, .rollback, .trial, .kubeconfig,
     .rollout, .gateway, .expose, .site,
-    .allow, .policy, .secret, .certificates, .authority, .harden, .rotateGossipKey, .rotateJoinSecret,
+    .allow, .policy, .secret, .certificates, .keepCertificate, .authority, .harden, .rotateGossipKey, .rotateJoinSecret,
     .token, .grant, .drain, .undrain, .maintenance, .cleanFirewall, .leave, .forget, .backup, .restore, .recoverQuorum,
     .diagnose, .version, .completion,
   ]

@@ -19,7 +19,7 @@ struct SystemService {
     guard fileExists("/run/systemd/system"), fileExists(InstalledNode.configurationDirectory) else {
       throw CommandFailure(
         """
-        this needs systemd and the package: apt install ./mesh-node.deb
+        this needs systemd and the package mesh-node.deb or mesh-node.rpm
         to run a node without them, see: mesh-node start --help
         """)
     }

@@ -18,6 +18,13 @@ private struct Scene {
   /// The chance that the node dies between a step and the write of its outcome.
   var mortality = 0.0
   var diesOnce: Issuance.Step?
+  var name = "a.test"
+  /// Stands in for the answer to a step, once. The authority may have carried the step out.
+  var fault: (step: Issuance.Step, outcome: Issuance.Outcome, isDone: Bool, delay: Int64)?
+  var signingSeconds: Int64 = 0
+  var published: Int64 = 0
+  var reads = 0
+  private var finalizedAt: Int64 = 0
 
   var orders = 0
   var issued = 0
@@ -29,7 +36,7 @@ private struct Scene {
 
   var issuance: Issuance { Issuance(record: record) }
   var goal: IssuanceGoal {
-    let ways = ["a.test": IssuanceGoal.Way(solver: 0, kinds: [.http, .tls])]
+    let ways = [name: IssuanceGoal.Way(solver: 0, kinds: [.http, .tls])]
     var goal = IssuanceGoal(request: request, issuer: "i", server: "s", secretVersion: secretVersion, ways: ways)
     goal.thumbprint = "print"
     return goal
@@ -44,7 +51,7 @@ private struct Scene {
         now = min(until ?? end, end)
         continue
       }
-      let outcome = try perform(step, state)
+      let outcome = try answer(step, state)
       now += 1
       if step == diesOnce || random.chance(mortality) {
         diesOnce = nil
@@ -52,12 +59,19 @@ private struct Scene {
         continue
       }
       state.take(outcome, of: step, goal, at: now, draw: random.unit())
-      if step == .download {
+      if step == .download, case .done = outcome {
         (held, secretVersion) = (Issuance.Held(notBefore: now, notAfter: now + life, identifier: "id"), secretVersion + 1)
       }
       record = state.record
       #expect(issuance == state)
     }
+  }
+
+  private mutating func answer(_ step: Issuance.Step, _ state: Issuance) throws -> Issuance.Outcome {
+    guard let due = fault, due.step == step else { return try perform(step, state) }
+    if due.isDone { _ = try perform(step, state) }
+    (fault, now) = (nil, now + due.delay)
+    return due.outcome
   }
 
   private mutating func perform(_ step: Issuance.Step, _ state: Issuance) throws -> Issuance.Outcome {
@@ -74,20 +88,22 @@ private struct Scene {
       isTold = true
       return .done
     case .finalize:
-      if !isFinalized { issued += 1 }
-      isFinalized = true
+      if !isFinalized { (issued, finalizedAt) = (issued + 1, now) }
+      (isFinalized, reads) = (true, reads + 1)
       return try order()
     case .read: return try order()
+    case .check where now < published: return .unpublished(ACMEProblem("not yet"))
     default: return .done
     }
   }
 
   private func order() throws -> Issuance.Outcome {
     let proof = isTold ? verdict : "pending"
-    let status = isFinalized ? "valid" : proof == "valid" ? "ready" : proof
+    let signed = now >= finalizedAt + signingSeconds ? "valid" : "processing"
+    let status = isFinalized ? signed : proof == "valid" ? "ready" : proof
     let offers = ["http-01", "tls-alpn-01"].map { #"{"type": "\#($0)", "url": "https://ca.test/\#($0)", "token": "t"}"# }
     let authorization =
-      #"{"status": "\#(proof)", "identifier": {"value": "a.test"}, "challenges": [\#(offers.joined(separator: ","))]}"#
+      #"{"status": "\#(proof)", "identifier": {"value": "\#(name)"}, "challenges": [\#(offers.joined(separator: ","))]}"#
     return .order(
       try ACMEOrder(parsing: Array(#"{"status": "\#(status)", "certificate": "https://ca.test/c"}"#.utf8)),
       [try ACMEAuthorization(parsing: Array(authorization.utf8))])
@@ -123,12 +139,12 @@ private struct Scene {
     #expect(zip(times, times.dropFirst(4)).allSatisfy { $1 - $0 >= 3_600 })
   }
 
-  @Test func `failures pause for 1, 10 and 100 minutes, then 6 hours, and take the challenges by turns`() throws {
+  @Test func `failures pause for 1, 10 and 100 minutes, then a day, and take the challenges by turns`() throws {
     var scene = Scene()
     scene.verdict = "invalid"
-    try scene.run(for: 15 * 3_600)
+    try scene.run(for: 51 * 3_600)
     let times = scene.validations.map(\.time)
-    #expect(zip(times, times.dropFirst()).map { ($1 - $0) / 60 } == [1, 10, 100, 360, 360])
+    #expect(zip(times, times.dropFirst()).map { ($1 - $0) / 60 } == [1, 10, 100, 1_440, 1_440])
     #expect(scene.validations.prefix(3).map(\.kind) == [.http, .tls, .http])
   }
 
@@ -175,6 +191,69 @@ private struct Scene {
     #expect(scene.orders == 0)
     try scene.run(for: 200)
     #expect(scene.issued == 1)
+  }
+
+  @Test func `Retry-After holds only for the names that were ordered`() throws {
+    var scene = Scene()
+    scene.refusal = ACMEProblem(status: 429, body: [], retryAfter: 120_000)
+    try scene.run(for: 100)
+    (scene.refusal, scene.request, scene.name) = (nil, "second", "b.test")
+    try scene.run(for: 100)
+    #expect(scene.issued == 1)
+    (scene.request, scene.name, scene.held) = ("third", "a.test", nil)
+    try scene.run(for: 100_000)
+    #expect(scene.orders == 1)
+  }
+
+  @Test(arguments: [Issuance.Step.place(replacing: nil), .read, .present, .check, .tell, .finalize, .download])
+  func `whatever error or delay answers a step once, one certificate is signed and arrives`(step: Issuance.Step) throws {
+    var problems = [ACMEProblem("no answer", isTransient: true), ACMEProblem("not JSON")]
+    for status in [400, 401, 403, 404, 405, 409, 429, 500, 502, 503] {
+      for type in ["malformed", "badNonce", "unauthorized", "accountDoesNotExist", "orderNotReady"] {
+        for retryAfter: Int64? in [nil, 1, 7_200] {
+          problems.append(ACMEProblem(status: status, body: Array(#"{"type": "urn:\#(type)"}"#.utf8), retryAfter: retryAfter))
+        }
+      }
+    }
+    for problem in problems {
+      for (isDone, delay): (Bool, Int64) in [(false, 0), (true, 0), (true, 1_000)] {
+        var scene = Scene()
+        scene.fault = (step, .failed(problem), isDone, delay)
+        try scene.run(for: 10_000)
+        #expect(scene.fault == nil && scene.issued == 1 && scene.issuance.held != nil, "\(problem) \(isDone) \(delay)")
+      }
+    }
+  }
+
+  @Test func `an order outlasts a slow issuance and an edit, and is asked for seldom`() throws {
+    var scene = Scene()
+    scene.signingSeconds = 20_000
+    try scene.run(for: 1_000)
+    scene.request = "with a retry"
+    try scene.run(for: 20_000)
+    #expect(scene.orders == 1 && scene.issuance.held != nil && scene.reads < 600)
+  }
+
+  @Test func `an order that the authority has lost is replaced in the end`() throws {
+    var scene = Scene()
+    while scene.issuance.order?.phase != .issued { try scene.run(for: 1) }
+    let start = scene.now
+    while scene.issuance.order != nil {
+      scene.fault = (.download, .failed(ACMEProblem(status: 404, body: [], retryAfter: nil)), false, 0)
+      try scene.run(for: 1)
+    }
+    #expect((3_600...10_800).contains(scene.now - start))
+  }
+
+  @Test func `an order without a status is no verdict`() {
+    #expect(throws: ACMEProblem.self) { try ACMEOrder(parsing: Array("{}".utf8)) }
+  }
+
+  @Test func `the authority is told only when the zone has the record`() throws {
+    var scene = Scene()
+    scene.published = scene.now + 900
+    try scene.run(for: 1_000)
+    #expect(scene.issued == 1 && scene.validations.map { $0.time >= scene.published } == [true])
   }
 
   @Test(arguments: [(90, 60), (6, 3)] as [(Int64, Int64)])

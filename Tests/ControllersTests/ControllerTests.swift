@@ -206,7 +206,8 @@ final class Counter: Sendable {
     let objects = decoded.objects(of: cluster.view.control, secrets: cluster.secrets)
     let topology = GatewayAPI.Topology(objects: objects, services: ChunkedArray(), domain: "cluster.local")
     await running(controller) {
-      addresses.use(topology.movingAddresses, servedBy: [ListenerStatus(listener: listener, address: listener.address)])
+      addresses.use(
+        topology.movingAddresses, servedBy: [ListenerStatus(listener: listener, address: listener.address)], of: nil)
       var published = rows.makeAsyncIterator()
       let first = await published.next()
       #expect(first?.map(\.phase) == [.unable] && attempts.value > 1)

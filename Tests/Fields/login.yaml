@@ -4,6 +4,13 @@ kind: Gateway
 metadata: {name: door}
 spec: {gatewayClassName: istio, listeners: [{name: http, port: 8090, protocol: HTTP}]}
 ---
+apiVersion: gateway.networking.k8s.io/v1
+kind: BackendTLSPolicy
+metadata: {name: provider}
+spec:
+  targetRefs: [{group: "", kind: Service, name: web}]
+  validation: {hostname: id.test, caCertificateRefs: [{group: "", kind: ConfigMap, name: ca}]}
+---
 apiVersion: v1
 kind: Secret
 metadata: {name: credentials}
@@ -20,6 +27,7 @@ spec:
       authorizationEndpoint: https://id.test/authorize
       tokenEndpoint: https://id.test/token
       endSessionEndpoint: https://id.test/end
+      backendRefs: [{name: web}]
     clientID: door
     clientSecret: {name: credentials}
     scopes: [email]
@@ -43,7 +51,7 @@ metadata: {name: programs}
 spec:
   targetRef: {kind: Gateway, name: door}
   oidc:
-    provider: {issuer: "https://id.test", backendRefs: [{name: web}], backendSettings: {retry: {numRetries: 1}}}
+    provider: {issuer: "https://id.test", backendSettings: {retry: {numRetries: 1}}}
     clientIDRef: {name: credentials}
     clientSecret: {name: credentials}
     cookieNames: {idToken: id}

@@ -27,6 +27,7 @@ spec:
   interfaces: [eth1]
   nodeSelectors: [{matchLabels: {kubernetes.io/hostname: n1}}]
   serviceSelectors: [{matchLabels: {a: b}}]
+  preferredNodeSelectors: [{weight: 1}]
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway

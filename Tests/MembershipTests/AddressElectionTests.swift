@@ -106,6 +106,28 @@ private struct Link {
 }
 
 @Suite struct AddressElectionTests {
+  @Test(arguments: UInt64(1)...20) func `a stranded holder gives way to a node that can serve, and to no other`(seed: UInt64)
+    throws
+  {
+    var link = try Link(2 + Int(seed % 3), seed: seed)
+    link.run(.seconds(2))
+    let holder = try #require(link.holders.first)
+    for index in link.hosts.indices { link.hosts[index].hasPeers = false }
+    // A node is stranded once it suspects its peers.
+    link.run(.milliseconds(400))
+    for index in link.hosts.indices { link.hosts[index].fitness = .stranded("it is cut off") }
+    link.run(.seconds(30))
+    #expect(link.holders == [holder] && link.acquisitions.count == 1)
+    for index in link.hosts.indices where index != holder {
+      (link.hosts[index].hasPeers, link.hosts[index].fitness) = (true, .ready)
+    }
+    link.run(.seconds(2))
+    let heirs = link.holders
+    #expect(heirs.count == 1 && heirs != [holder] && link.doubled == .zero)
+    link.run(.seconds(30))
+    #expect(link.holders == heirs && link.doubled == .zero && link.silent == .zero)
+  }
+
   private enum Fault: CaseIterable { case unplugged, killed, frozen, withoutPeers, draining, reloading }
 
   @Test(arguments: UInt64(1)...30) func `after any fault the address has one holder, soon and never two`(seed: UInt64) throws {

@@ -93,6 +93,27 @@ import Testing
     #expect(guards(compiled) == ["a": "500", "b": "500", "c": "open"])
   }
 
+  @Test func `a ListenerSet has its own login, and else that of its Gateway`() throws {
+    let api = "gateway.networking.k8s.io/v1"
+    func host(_ name: String) -> String {
+      Self.object(
+        api, "ListenerSet", "default/\(name)",
+        "parentRef: {name: edge}, listeners: [{name: http, port: 8080, protocol: HTTP, hostname: \(name).test}]")
+        + Self.object(
+          api, "HTTPRoute", "default/\(name)",
+          "parentRefs: [{kind: ListenerSet, name: \(name)}], rules: [{backendRefs: [{name: web, port: 80}]}]")
+    }
+    let objects =
+      Self.object(
+        api, "Gateway", "default/edge",
+        "gatewayClassName: istio, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: http, port: 8081, protocol: HTTP}]"
+      )
+      + host("a") + host("b") + Self.policy("default/own", "kind: ListenerSet, name: a")
+    #expect(guards(try snapshot(objects)) == ["a": "default/own", "b": "open"])
+    let wide = Self.policy("default/wide", "kind: Gateway, name: edge")
+    #expect(guards(try snapshot(objects, wide)) == ["a": "default/own", "b": "default/wide"])
+  }
+
   @Test func `a team neither replaces the login of a shared Gateway nor gives claims to its policies`() throws {
     let own = "route: [{destination: {host: web.shop.svc.cluster.local}}]"
     let objects =

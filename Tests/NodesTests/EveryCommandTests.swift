@@ -66,7 +66,7 @@ extension ProcessTests {
 
     @Test func `the lists have every command, as its help describes it`() throws {
       let pages = try TestCluster(nodes: 1).helpPages()
-      let fallingBack = Self.ofCluster + Self.ofClusterRefused + ["secret create tls", "config endpoints"]
+      let fallingBack = Self.ofCluster + Self.ofClusterRefused + ["secret create tls", "config endpoints", "keep-certificate"]
       let staying = Self.ofNode + Self.ofNodeOnlyRefused + Self.notRun
       for (name, page) in pages {
         let lines = page.contains("if that is down, another node") ? fallingBack : staying

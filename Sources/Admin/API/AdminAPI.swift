@@ -14,6 +14,8 @@ public enum AdminAPI {
   public static let roles = Route<NoBody, [RoleInfo]>("GET", "/v1/roles", .read)
   public static let certificates = Route<NoBody, [CertificateInfo]>("GET", "/v1/certificates", .read)
   public static let orderedCertificates = Route<NoBody, [CertificateReport]>("GET", "/v1/certificates/acme", .read)
+  public static let certificateFiles: Route<NameRequest, CertificateFiles> = Route(
+    "POST", "/v1/certificates/files", .administer)
   public static let traffic = Route<NoBody, TrafficInfo>("GET", "/v1/traffic", .read)
   public static let reachability = Route<NoBody, ReachabilityInfo>("GET", "/v1/reachability", .read)
   public static let diagnosis = Route<NoBody, DiagnosisAnswer>("GET", "/v1/diagnosis", .read)
@@ -69,6 +71,8 @@ public enum AdminAPI {
   public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .register)
   public static let gateways = Route<NoBody, [GatewayInfo]>("GET", "/v1/gateways", .read)
   public static let addGateway = Route<GatewayDefinition, GatewayReply>("POST", "/v1/gateways/add", .administer)
+  public static let probeGateway: Route<GatewayProbeRequest, GatewayProbeAnswer> = Route(
+    "POST", "/v1/gateways/probe", .administer)
   public static let removeGateway = Route<NameRequest, Reply>("POST", "/v1/gateways/remove", .administer)
 
   // MARK: Membership

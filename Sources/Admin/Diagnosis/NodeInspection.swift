@@ -8,7 +8,9 @@ import Transport
 /// Questions that only one node can answer, as it alone has a workload's routes and its host's sockets. They travel as the JSON of
 /// the admin socket, which every version reads.
 public struct NodeInspection: Sendable {
-  private enum Subject: String { case explain, reachablePorts, keySets, hardening, isHardened, trustDomain, healthFailures }
+  private enum Subject: String {
+    case explain, reachablePorts, keySets, hardening, isHardened, trustDomain, healthFailures, probe
+  }
 
   private struct Reply<Answer: Codable>: Codable {
     var answer: Answer?
@@ -48,6 +50,12 @@ public struct NodeInspection: Sendable {
 
   func healthFailures(on other: NodeName) async throws -> [String: String] {
     other == node.name ? await HealthFailures(node: node).own() : try await ask(other, .healthFailures, [], within: .seconds(2))
+  }
+
+  func probe(_ request: GatewayProbeRequest, on other: NodeName) async throws -> GatewayProbeResult {
+    other == node.name
+      ? await GatewayProbe(node: node).here(request)
+      : try await ask(other, .probe, Array(JSONEncoder().encode(request)), within: GatewayProbe.time)
   }
 
   /// With the live nodes that did not answer.
@@ -100,6 +108,9 @@ public struct NodeInspection: Sendable {
       case .hardening: return try Self.encoded(Reply(answer: await NodeFindings(node: node).all()))
       case .isHardened: return try Self.encoded(Reply(answer: await servesHardened))
       case .healthFailures: return try Self.encoded(Reply(answer: await HealthFailures(node: node).own()))
+      case .probe:
+        let request: GatewayProbeRequest = try JSONDecoder().decode(GatewayProbeRequest.self, from: Data(question))
+        return try Self.encoded(Reply(answer: await GatewayProbe(node: node).here(request)))
       case .trustDomain:
         let asked: DomainRenaming.Question = try JSONDecoder().decode(DomainRenaming.Question.self, from: Data(question))
         return try Self.encoded(Reply(answer: await servesDomain(asked, on: node.name)))

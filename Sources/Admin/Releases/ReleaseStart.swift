@@ -46,6 +46,12 @@ struct ReleaseStart {
       throw invalid(
         "\(service) has to select \(primary[Self.label] ?? "") alone, but \(harm); nothing was changed, and --force goes ahead")
     }
+    if release.phase.isUnderWay, release.candidate != candidate, request.force != true,
+      let harm = SelectorForecast(of: service, in: control, workloads: workloads).harm(ofAborting: release)
+    {
+      throw invalid(
+        "this would end the release of \(release.names.candidate), but \(harm); nothing was changed, and --force goes ahead")
+    }
     release.written = selector
     if primary != release.primary || stored == nil {
       release = Release(canary: release.canary, selector: primary)

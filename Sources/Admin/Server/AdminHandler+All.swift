@@ -14,6 +14,8 @@ extension AdminHandler {
     AdminHandler(AdminAPI.roles) { ClusterStatus(node: $0.node).roles() },
     AdminHandler(AdminAPI.certificates) { await ClusterStatus(node: $0.node).certificates() },
     AdminHandler(AdminAPI.orderedCertificates) { $0.node.certificateReports.all }.afterCatchUp(),
+    AdminHandler(AdminAPI.certificateFiles) { try CertificateFiles(of: $1.name, at: $0.node) }.audited(
+      as: "export-certificate"),
     AdminHandler(AdminAPI.traffic) { await TrafficSummary(node: $0.node).traffic() },
     AdminHandler(AdminAPI.reachability) { await $0.node.control.surveyReachability() },
     AdminHandler(AdminAPI.diagnosis) { try await NodeReport(node: $0.node).diagnosis($0.query) },
@@ -77,6 +79,7 @@ extension AdminHandler {
       return ["message": "noted"]
     },
     AdminHandler(AdminAPI.detach) { try await WorkloadRegistrar(node: $0.node, grantee: nil).detach($1) },
+    AdminHandler(AdminAPI.probeGateway) { await GatewayProbe(node: $0.node).everywhere($1) },
     AdminHandler(AdminAPI.gateways) { GatewayDirectory(node: $0.node).list() },
     AdminHandler(AdminAPI.addGateway) { try await GatewayDirectory(node: $0.node).add($1) }.audited(as: "add-gateway"),
     AdminHandler(AdminAPI.removeGateway) { try await GatewayDirectory(node: $0.node).remove($1) }.audited(as: "remove-gateway"),

@@ -1,6 +1,7 @@
 import Cluster
 import EnvoyAPI
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import Transport
@@ -25,6 +26,7 @@ public final class NodeServices: Sendable {
   let secretFiles: JoinSecretFiles
   let catchingUp: StartupCatchUp
   let clock: WallClock
+  let loop: EventLoop
   let audit: (any AuditSink)?
   let state: AdminState
   let control: any NodeControl
@@ -35,7 +37,8 @@ public final class NodeServices: Sendable {
     serving: RevisionPropagation,
     xds: XDSServer, ownTraffic: TrafficRecorder, meshTraffic: TrafficCollection, authority: NodeAuthority,
     secretFiles: JoinSecretFiles,
-    catchingUp: StartupCatchUp, clock: WallClock, audit: (any AuditSink)?, state: AdminState, control: any NodeControl
+    catchingUp: StartupCatchUp, clock: WallClock, loop: EventLoop, audit: (any AuditSink)?, state: AdminState,
+    control: any NodeControl
   ) {
     self.settings = settings
     self.cluster = cluster
@@ -54,6 +57,7 @@ public final class NodeServices: Sendable {
     self.secretFiles = secretFiles
     self.catchingUp = catchingUp
     self.clock = clock
+    self.loop = loop
     self.audit = audit
     self.state = state
     self.control = control

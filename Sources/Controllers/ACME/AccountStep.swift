@@ -23,18 +23,30 @@ struct AccountStep: Sendable {
         throw ACMEProblem("the Secret of privateKeySecretRef is refused: \(refusal)")
       }
       let client = try client.get()
-      let binding = try account.binding.flatMap { binding in
-        try binding.key.map { (id: binding.keyID, key: try secrets.encodedKey($0, of: issuer)) }
-      }
-      let url = try await client.register(email: account.email, binding: binding)
+      let url = try await register(account, by: client, secrets)
       registration.register(url, thumbprint: client.thumbprint, for: ledger.request(of: issuer))
     } catch {
       guard !Task.isCancelled else { return true }
       let problem = ACMEProblem(error)
       if problem.text != registration.problem { node.tell(.bad("\(issuer.key) has no account: \(problem.text)")) }
-      registration.fail(problem, for: ledger.request(of: issuer), at: node.clock.seconds)
+      registration.fail(
+        problem, for: ledger.request(of: issuer), certificateVersion: ledger.certificateVersion(of: issuer.key),
+        at: node.clock.seconds)
     }
     await node.write([CertificateRecords.accounts.key(issuer.key): registration.record], over: ledger.control)
     return true
+  }
+
+  /// An account that exists needs its binding no more, so the binding's Secret may be gone.
+  private func register(_ account: CertManager.Account, by client: AuthorityClient, _ secrets: IssuedSecrets) async throws
+    -> String
+  {
+    var binding: (id: String, key: [UInt8])?
+    var lack: (any Error)?
+    if let written = account.binding, let reference = written.key {
+      do { binding = (written.keyID, try secrets.encodedKey(reference, of: issuer)) } catch { lack = error }
+    }
+    if let url = try await client.register(email: account.email, binding: binding, onlyExisting: lack != nil) { return url }
+    throw lack ?? ACMEProblem("the authority needs an externalAccountBinding: get its keyID and key from the provider")
   }
 }

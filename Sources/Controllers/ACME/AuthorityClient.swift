@@ -41,15 +41,16 @@ actor AuthorityClient {
     return directory
   }
 
-  /// Returns the account's URL. With a key that the authority knows, that is the account which exists.
-  func register(email: String?, binding: (id: String, key: [UInt8])?) async throws -> String {
+  /// Returns the account's URL. With a key that the authority knows, that is the account which exists. Nil where there
+  /// is none, and none can be made without a binding.
+  func register(email: String?, binding: (id: String, key: [UInt8])?, onlyExisting: Bool) async throws -> String? {
     let directory = try await directory()
     let contact = JSONValue.array(email.map { [.string("mailto:\($0)")] } ?? [])
     var request: [String: JSONValue] = ["termsOfServiceAgreed": .bool(true), "contact": contact]
     if let binding {
       let header = ["alg": "HS256", "kid": binding.id, "url": directory.newAccount.description].mapValues(JSONValue.string)
       request["externalAccountBinding"] = Self.signed(header, webKey) { HMACSHA256.authenticate($0, key: binding.key) }
-    } else if directory.needsBinding {
+    } else if directory.needsBinding || onlyExisting {
       // Only an account that exists needs none.
       request["onlyReturnExisting"] = .bool(true)
     }
@@ -57,7 +58,7 @@ actor AuthorityClient {
     do { response = try await post(.object(request), to: directory.newAccount, as: nil) } catch let problem as ACMEProblem
       where problem.type == "accountDoesNotExist"
     {
-      throw ACMEProblem("the authority needs an externalAccountBinding: get its keyID and key from the provider")
+      return nil
     }
     let account = try location(of: response)
     let stored = try? JSONValue(parsing: response.body, limits: ACMELimits.answer)

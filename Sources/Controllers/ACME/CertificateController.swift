@@ -115,8 +115,9 @@ package actor CertificateController: NodeComponent {
       begin(key) { [node] in await node.write([record: nil], over: ledger.control) == nil }
     }
     return ledger.plan.issuers.values.compactMap { issuer in
-      guard issuer.spec.obstacle == nil, let due = ledger.registration(of: issuer.key).due(for: ledger.request(of: issuer))
-      else { return nil }
+      guard issuer.spec.obstacle == nil, let due = (ledger.currentRegistration(of: issuer) ?? AccountRecord()).due else {
+        return nil
+      }
       guard due <= node.clock.seconds else { return due }
       let step = AccountStep(issuer: issuer, ledger: ledger, client: Result { try client(of: issuer, ledger) }, node: node)
       begin(issuer.key, step.run)
@@ -132,6 +133,11 @@ package actor CertificateController: NodeComponent {
     let keys = Set(wanted).union(ledger.issuances.keys).filter { steps[$0] == nil }.sorted {
       (ledger.issuances[$0]?.order == nil ? 1 : 0, $0) < (ledger.issuances[$1]?.order == nil ? 1 : 0, $1)
     }
+    var open: Set<String> = Set(
+      ledger.issuances.compactMap { key, issuance in
+        guard let phase = issuance.order?.phase, phase != .issued, phase != .keyed || steps[key] != nil else { return nil }
+        return ledger.goal(of: key)?.orderName
+      })
     return keys.compactMap { key -> Int64? in
       guard slots.hasRoom(team: team(of: key), makesKey: false) else { return nil }
       let (issuance, certificate) = (ledger.issuances[key] ?? Issuance(), ledger.plan.certificates[key])
@@ -143,6 +149,7 @@ package actor CertificateController: NodeComponent {
       if step == .makeKey || step == .present, let certificate, ledger.hindrance(to: certificate, in: view) != nil {
         return now + OrderLimits.recheck
       }
+      if case .place = step, let goal, !open.insert(goal.orderName).inserted { return now + OrderLimits.recheck }
       let work = OrderStep(
         key: key, step: step, issuance: issuance, goal: goal, ledger: ledger,
         client: issuer.flatMap { try? client(of: $0, ledger) },

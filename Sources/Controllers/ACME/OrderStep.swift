@@ -73,7 +73,8 @@ struct OrderStep: Sendable {
   private func noteLostAccount(_ problem: ACMEProblem) async {
     guard problem.type == "accountDoesNotExist", let issuer else { return }
     var registration = ledger.registration(of: issuer.key)
-    registration.fail(problem, for: registration.request, at: node.clock.seconds)
+    registration.fail(
+      problem, for: registration.request, certificateVersion: ledger.certificateVersion(of: issuer.key), at: node.clock.seconds)
     await node.write([CertificateRecords.accounts.key(issuer.key): registration.record], over: ledger.control)
   }
 
@@ -95,13 +96,19 @@ struct OrderStep: Sendable {
     case .place(let replaced): return .placed(try await place(certificate, account, replacing: replaced))
     case .read: return try await read()
     case .present: try await present(certificate, issuer)
-    case .check: try await check(issuer)
+    case .check: return await check(issuer)
     case .tell: try await tell()
-    case .finalize: return try await finalize(certificate)
-    case .download:
-      let (chain, key) = (try await download(preferring: account.preferredChain), try orderKey())
-      guard let leaf = chain.first, certificate.fits(leaf, key), leaf.notAfter > node.clock.seconds else {
-        throw ACMEProblem("the authority has issued a certificate for another key or other names, or one that has expired")
+    case .finalize, .download:
+      guard let pem = issuance.order.flatMap({ node.cluster.secrets.open($0.key) }) else {
+        return .lost(ACMEProblem("the key of the order was sealed by another cluster"))
+      }
+      let key = try PrivateKey(pem: pem)
+      if step == .finalize { return try await finalize(certificate, key) }
+      let chain = try await download(preferring: account.preferredChain)
+      guard let leaf = chain.first else { throw ACMEProblem("the authority has sent no certificate") }
+      guard certificate.fits(leaf, key), leaf.notAfter > node.clock.seconds else {
+        return .lost(
+          ACMEProblem("the authority has issued a certificate for another key or other names, or one that has expired"))
       }
       secret = secrets.document(of: certificate, chain, key, from: server)
     }
@@ -120,11 +127,8 @@ struct OrderStep: Sendable {
     return try await authority().post(payload, to: try HTTPURL(parsing: url ?? "", onlySecure: true), as: account ?? "")
   }
 
-  private func orderKey() throws -> PrivateKey {
-    guard let pem = issuance.order.flatMap({ node.cluster.secrets.open($0.key) }) else {
-      throw ACMEProblem("the key of the order was sealed by another cluster")
-    }
-    return try PrivateKey(pem: pem)
+  private func order(in response: HTTPClient.Response) throws -> ACMEOrder {
+    try ACMEOrder(parsing: response.body, retryAfter: WrittenTime.delay(response.header("retry-after"), at: node.clock.seconds))
   }
 
   private func place(_ certificate: CertificatePlan.Certificate, _ account: CertManager.Account, replacing replaced: String?)
@@ -154,7 +158,7 @@ struct OrderStep: Sendable {
   }
 
   private func read() async throws -> Issuance.Outcome {
-    let order = try ACMEOrder(parsing: try await post(to: issuance.order?.url).body)
+    let order = try order(in: try await post(to: issuance.order?.url))
     var authorizations: [ACMEAuthorization] = []
     for url in order.authorizations where order.status == .pending || order.status == .invalid {
       authorizations.append(try ACMEAuthorization(parsing: try await post(to: url.description).body))
@@ -172,13 +176,13 @@ struct OrderStep: Sendable {
   }
 
   /// Reads first, for the same reason.
-  private func finalize(_ certificate: CertificatePlan.Certificate) async throws -> Issuance.Outcome {
-    let order = try ACMEOrder(parsing: try await post(to: issuance.order?.url).body)
+  private func finalize(_ certificate: CertificatePlan.Certificate, _ key: PrivateKey) async throws -> Issuance.Outcome {
+    let order = try order(in: try await post(to: issuance.order?.url))
     guard order.status == .ready else { return .order(order, []) }
-    let request = try orderKey().certificateRequest(for: certificate.spec.names, commonName: certificate.spec.commonName)
+    let request = try key.certificateRequest(for: certificate.spec.names, commonName: certificate.spec.commonName)
     do {
       let answer = try await post(.object(["csr": .string(Base64.encode(request, .url))]), to: order.finalize?.description)
-      return .order(try ACMEOrder(parsing: answer.body), [])
+      return .order(try self.order(in: answer), [])
     } catch let problem as ACMEProblem where problem.type == "orderNotReady" {
       return .order(order, [])
     }
@@ -204,7 +208,7 @@ struct OrderStep: Sendable {
 
   private func present(_ certificate: CertificatePlan.Certificate, _ issuer: CertificatePlan.Issuer) async throws {
     for challenge in issuance.order?.challenges ?? [] where challenge.kind == .dns {
-      try await DNSSolver(challenge, of: issuer, on: node)?.change(adding: true, secrets)
+      try await DNSSolver(challenge, of: issuer, secrets, on: node)?.change(adding: true)
     }
     guard !issuance.served.isEmpty else { return }
     // A listener of the Gateway API opens its port only with a certificate.
@@ -222,16 +226,33 @@ struct OrderStep: Sendable {
     }
   }
 
-  private func check(_ issuer: CertificatePlan.Issuer) async throws {
+  private struct FailedCheck: Sendable {
+    let reason: String
+    var isUnpublished: Bool = false
+  }
+
+  private func check(_ issuer: CertificatePlan.Issuer) async -> Issuance.Outcome {
     let checked = (issuance.order?.challenges ?? []).filter { $0.kind != .tls && goal?.ways[$0.name]?.wait == nil }
-    let failures = await askAll(checked) { challenge -> String? in
-      do {
-        if challenge.kind == .http { try await fetch(challenge, issuer) }
-        try await DNSSolver(challenge, of: issuer, on: node)?.check()
-        return nil
-      } catch { return ACMEProblem(error).text }
+    let failures = await askAll(checked) { await check($0, issuer) }.compactMap(\.value)
+    if let lack = failures.first(where: \.isUnpublished) {
+      return .unpublished(ACMEProblem("\(lack.reason); if the authority sees another DNS, set waitInsteadOfSelfCheck"))
     }
-    if let failure = failures.compactMap(\.value).first { throw ACMEProblem("the self-check fails (\(failure))") }
+    return failures.first.map { .failed(ACMEProblem("the self-check fails (\($0.reason))")) } ?? .done
+  }
+
+  private func check(_ challenge: Issuance.Challenge, _ issuer: CertificatePlan.Issuer) async -> FailedCheck? {
+    do {
+      if challenge.kind == .http { try await fetch(challenge, issuer) }
+      return try await DNSSolver(challenge, of: issuer, secrets, on: node)?.lack().map {
+        FailedCheck(reason: $0, isUnpublished: true)
+      }
+    } catch {
+      guard challenge.kind == .http, !AddressForm.isAddress(challenge.name),
+        await node.addresses(of: challenge.name).isEmpty,
+        let server = try? await ZoneLookup(issuer: issuer.key, node: node).server(lacking: [.ipv4, .ipv6], of: challenge.name)
+      else { return FailedCheck(reason: ACMEProblem(error).text) }
+      return FailedCheck(reason: "\(server) does not have an address of \(challenge.name) yet", isUnpublished: true)
+    }
   }
 
   private func fetch(_ challenge: Issuance.Challenge, _ issuer: CertificatePlan.Issuer) async throws {
@@ -255,7 +276,7 @@ struct OrderStep: Sendable {
     let needed = Set(ledger.issuances.values.flatMap { $0.order?.challenges ?? [] }.map(\.proof))
     var failure: (any Error)?
     for challenge in challenges where !needed.contains(challenge.proof) {
-      do { try await DNSSolver(challenge, of: issuer, on: node)?.change(adding: false, secrets) } catch { failure = error }
+      do { try await DNSSolver(challenge, of: issuer, secrets, on: node)?.change(adding: false) } catch { failure = error }
     }
     if let failure { throw failure }
   }

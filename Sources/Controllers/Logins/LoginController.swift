@@ -67,7 +67,9 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
 
   package func stop(_ phase: StopPhase) async { if case .closing = phase { _ = await logouts.save() } }
 
-  package nonisolated func problems() async -> [Problem] { desk.problems.map { Problem(.loginFailure, $0) } }
+  package nonisolated func problems() async -> [Problem] {
+    desk.problems.map { Problem(.loginFailure, $0) } + desk.warnings.map { Problem(.loginFailure, $0, severity: .warning) }
+  }
 
   /// None on a node whose gateways have no login.
   package nonisolated func metrics() async -> [MetricFamily] {
@@ -99,9 +101,10 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
       let lack: String? = names.contains(login.keyName) && keySources[login.keyName] == nil ? keyTroubles[login.policy] : nil
       if let reason = login.problem ?? lack { problems[login.policy] = "its routes answer 500: \(reason)" }
     }
-    let before: [String] = desk.problems
-    desk.change { [problems] in $0.problems = problems }
-    for problem in desk.problems where !before.contains(problem) { warn(problem) }
+    let warnings: [String: String] = await providers.warnings
+    let before: [String] = desk.problems + desk.warnings
+    desk.change { [problems] in ($0.problems, $0.warnings) = (problems, warnings) }
+    for problem in desk.problems + desk.warnings where !before.contains(problem) { warn(problem) }
     await logouts.compare((cluster.isWorker ? local : withCookies).map(\.policy))
   }
 
@@ -210,6 +213,9 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
       switch question {
       case .key:
         await waitForKey(of: login)
+        return .done
+      case .rejection(let reason):
+        await providers.note(rejection: reason, of: login)
         return .done
       case .provider, .logout: return .provider(try await providers.provider(of: login, oidc))
       case .code(let code, let verifier, let nonce, let callback):

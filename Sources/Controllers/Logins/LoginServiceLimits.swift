@@ -1,8 +1,12 @@
 enum LoginServiceLimits {
   /// For one request to a provider. A user waits meanwhile, and a refresh that is given up may have used its token.
   static let providerTime: Duration = .seconds(10)
-  /// For the node that refreshes: it may need the OpenID configuration, the tokens and the keys.
-  static let ownerTime: Duration = providerTime * 3 + .seconds(1)
+  /// For the node that refreshes: it may need the OpenID configuration, the tokens, the keys and the UserInfo.
+  static let ownerTime: Duration = providerTime * 3 + userInfoTime + .seconds(1)
+  /// Shorter, since a firewall may keep the gateway from this endpoint, and each login then waits.
+  static let userInfoTime: Duration = .seconds(5)
+  /// For so long an error that a browser has brought from the provider is shown.
+  static let rejectionMemory: Duration = .seconds(600)
   /// For other calls to nodes, which answer from memory.
   static let nodeTime: Duration = .seconds(1)
   /// A request waits so long for the key of a new policy.

@@ -83,7 +83,11 @@ enum PasswordHash {
   private typealias Crypt =
     @convention(c) (UnsafeRawPointer, UnsafePointer<CChar>, UnsafeMutableRawPointer, Int32) ->
     UnsafePointer<CChar>?
-  private static let crypt: (@Sendable ([UInt8], String) -> String?)? = LoadedFunctions(["crypt_rn"], of: "libcrypt.so.1").map {
+  /// Debian's name of libxcrypt, and Red Hat's.
+  private static var library: LoadedFunctions? {
+    ["libcrypt.so.1", "libcrypt.so.2"].lazy.compactMap { LoadedFunctions(["crypt_rn"], of: $0) }.first
+  }
+  private static let crypt: (@Sendable ([UInt8], String) -> String?)? = library.map {
     nonisolated(unsafe) let function: Crypt = $0[0]
     return { password, setting in
       // The size of libxcrypt's `crypt_data`.
@@ -95,7 +99,7 @@ enum PasswordHash {
   }
 
   static var hasCrypt: Bool { crypt != nil }
-  static let lackOfCrypt: String = "this host lacks libcrypt.so.1, which checks passwords; install libcrypt1"
+  static let lackOfCrypt: String = "this host lacks libcrypt, which checks passwords; install libcrypt1 or libxcrypt"
 
   static func matches(_ password: [UInt8], _ hash: String) -> Bool {
     let salt: Substring = hash.dropFirst("$apr1$".count).prefix { $0 != "$" }

@@ -12,7 +12,17 @@ import Traffic
 actor ProviderClient {
   private struct Known: Sendable {
     let provider: OpenIDProvider
-    let keys: JSONWebKeySet
+    let keys: JSONWebKeySet?
+  }
+
+  /// What the logins of one policy have shown since its settings changed.
+  private struct History {
+    /// Of the last call to the token endpoint, unless it was the user's fault.
+    var tokenFailure: String?
+    var hasTokens: Bool = false
+    var rejection: (reason: String, until: ContinuousClock.Instant)?
+    var hasUserInfo: Bool = false
+    var userInfoFailure: String?
   }
 
   private struct Entry {
@@ -29,16 +39,16 @@ actor ProviderClient {
   private let clock: WallClock
   /// By policy.
   private var entries: [String: Entry] = [:]
-  /// The failure of the last call to each policy's token endpoint, unless it was the user's fault.
-  private var tokenFailures: [String: String] = [:]
+  private var histories: [String: History] = [:]
 
   init(client: HTTPClient, reach: ObjectReach, allowedHosts: Set<String>, clock: WallClock) {
     (self.client, self.reach, self.allowedHosts, self.clock) = (client, reach, allowedHosts, clock)
   }
 
-  private func rules(of login: Login) async -> HTTPClient.Rules {
+  private func rules(of login: Login, for url: HTTPURL) async -> HTTPClient.Rules {
     var rules: HTTPClient.Rules = HTTPClient.Rules(bodyBytesMax: JSONWebKeySet.limits.bytes)
     rules.addresses = await reach.rule(in: login.namespace, allowing: allowedHosts)
+    if let pem = login.oidc?.authorities[url.host] { rules.trust = .authorities((try? Certificate.parse(pem: pem)) ?? []) }
     return rules
   }
 
@@ -50,14 +60,32 @@ actor ProviderClient {
   func keep(_ logins: [Login]) -> [String: String] {
     let names: Set<String> = Set(logins.map(\.policy))
     entries = entries.filter { names.contains($0.key) }
-    tokenFailures = tokenFailures.filter { names.contains($0.key) }
+    histories = histories.filter { names.contains($0.key) }
     for login in logins { if let oidc = login.oidc { fetchIfDue(login, oidc) } }
-    return entries.compactMapValues { $0.failure?.reason }.merging(tokenFailures) { first, _ in first }
+    return entries.compactMapValues { $0.failure?.reason }.merging(histories.compactMapValues(\.tokenFailure)) { first, _ in
+      first
+    }
+  }
+
+  /// By policy.
+  var warnings: [String: String] {
+    histories.compactMapValues { history in
+      guard let rejection = history.rejection, !history.hasTokens, rejection.until > .now else {
+        return history.userInfoFailure
+      }
+      return "no login has succeeded yet, and a browser has come back from the provider with \(rejection.reason)"
+    }
+  }
+
+  /// Anybody can make one up. So it is only a warning, keeps its words for a while, and counts only until a login succeeds.
+  func note(rejection reason: String, of login: Login) {
+    guard histories[login.policy]?.rejection.map({ $0.until <= .now }) ?? true else { return }
+    histories[login.policy]?.rejection = (reason, .now + LoginServiceLimits.rejectionMemory)
   }
 
   private func fetchIfDue(_ login: Login, _ oidc: OpenIDLogin) {
     let policy: String = login.policy
-    if entries[policy]?.settings != oidc { (entries[policy], tokenFailures[policy]) = (Entry(settings: oidc), nil) }
+    if entries[policy]?.settings != oidc { (entries[policy], histories[policy]) = (Entry(settings: oidc), History()) }
     guard let entry = entries[policy], entry.fetch == nil, entry.due <= .now else { return }
     entries[policy]?.fetch = Task {
       var (known, failure): (Known?, LoginFailure?) = (entry.known, nil)
@@ -69,16 +97,19 @@ actor ProviderClient {
   }
 
   private func discover(_ oidc: OpenIDLogin, for login: Login) async throws(LoginFailure) -> Known {
-    let rules: HTTPClient.Rules = await self.rules(of: login)
     guard let source = try? DocumentSource(issuer: oidc.issuer) else { throw .misconfigured("provider.issuer is too long") }
-    let provider: OpenIDProvider = try OpenIDProvider(parsing: try await document(at: source.url, rules), for: oidc)
-    guard let keys = try? JSONWebKeySet(parsing: try await document(at: provider.keys, rules), allowsSecrets: false) else {
+    let provider: OpenIDProvider = try OpenIDProvider(parsing: try await document(at: source.url, for: login), for: oidc)
+    let keys: JSONWebKeySet? = try? JSONWebKeySet(
+      parsing: try await document(at: provider.keys, for: login), allowsSecrets: false)
+    // Keys that are known stay when their server fails.
+    guard keys != nil || provider.signsWithSecret && entries[login.policy]?.known?.keys == nil else {
       throw .unavailable("the provider's keys cannot be read from \(provider.keys)")
     }
     return Known(provider: provider, keys: keys)
   }
 
-  private func document(at url: HTTPURL, _ rules: HTTPClient.Rules) async throws(LoginFailure) -> [UInt8] {
+  private func document(at url: HTTPURL, for login: Login) async throws(LoginFailure) -> [UInt8] {
+    let rules: HTTPClient.Rules = await self.rules(of: login, for: url)
     do throws(HTTPClientError) {
       return try await client.document(at: url, rules, within: LoginServiceLimits.providerTime)
     } catch {
@@ -108,26 +139,54 @@ actor ProviderClient {
   ) async throws(LoginFailure) -> (session: LoginSession, idToken: String?) {
     let provider: OpenIDProvider = try await provider(of: login, oidc)
     let tokens: ProviderTokens
-    do throws(LoginFailure) { tokens = try await post(grant, to: provider, oidc, for: login) } catch {
-      if case .refused = error { tokenFailures[login.policy] = nil } else { tokenFailures[login.policy] = error.reason }
+    let isRefresh: Bool = if case .nonce = expected { false } else { true }
+    do throws(LoginFailure) { tokens = try await post(grant, to: provider, oidc, for: login, isRefresh: isRefresh) } catch {
+      histories[login.policy]?.tokenFailure = if case .refused = error { nil } else { error.reason }
       throw error
     }
-    tokenFailures[login.policy] = nil
+    histories[login.policy]?.tokenFailure = nil
+    histories[login.policy]?.hasTokens = true
     var verified: JSONWebToken?
     if let text = tokens.idToken {
       verified = try await verify(text, login, oidc, expected)
-    } else if case .nonce = expected {
+    } else if !isRefresh {
       throw .refused("the provider has sent no ID token")
     }
     var session: LoginSession = old
     session.take(tokens, verified, for: oidc, at: UInt64(max(0, clock.seconds)))
+    if let verified, oidc.asksForClaims, let url = provider.userInfoEndpoint {
+      do throws(LoginFailure) { session.userInfo = try await userInfo(at: url, tokens, beside: verified, for: login) } catch {
+        histories[login.policy]?.userInfoFailure = "users may lack claims, since the provider's UserInfo fails: \(error.reason)"
+        // Without claims that others have got, a user might pass a DENY policy. A refresh keeps the earlier ones.
+        if !isRefresh, histories[login.policy]?.hasUserInfo == true { throw .unavailable(error.reason) }
+      }
+    }
     return (session, tokens.idToken)
   }
 
+  private func userInfo(at url: HTTPURL, _ tokens: ProviderTokens, beside token: JSONWebToken, for login: Login)
+    async throws(LoginFailure) -> UserInfo
+  {
+    let headers: [HTTPField] = [
+      HTTPField("authorization", "Bearer \(tokens.accessToken)"), HTTPField("accept", "application/json"),
+    ]
+    let rules: HTTPClient.Rules = await self.rules(of: login, for: url)
+    let response: HTTPClient.Response
+    do throws(HTTPClientError) {
+      response = try await client.send(
+        HTTPClient.Request(url, headers: headers), rules, within: LoginServiceLimits.userInfoTime)
+    } catch { throw .unavailable(Self.words(for: error)) }
+    guard response.status == 200 else { throw .unavailable("it answers \(response.status)") }
+    let found: UserInfo = try UserInfo(parsing: response.body, beside: token)
+    histories[login.policy]?.userInfoFailure = nil
+    if !found.isEmpty { histories[login.policy]?.hasUserInfo = true }
+    return found
+  }
+
   private func post(
-    _ grant: [(String, String)], to provider: OpenIDProvider, _ oidc: OpenIDLogin, for login: Login
+    _ grant: [(String, String)], to provider: OpenIDProvider, _ oidc: OpenIDLogin, for login: Login, isRefresh: Bool
   ) async throws(LoginFailure) -> ProviderTokens {
-    let rules: HTTPClient.Rules = await self.rules(of: login)
+    let rules: HTTPClient.Rules = await self.rules(of: login, for: provider.tokenEndpoint)
     let (body, authorization): ([UInt8], String?) = provider.tokenRequest(grant, for: oidc)
     var headers: [HTTPField] = [
       HTTPField("content-type", "application/x-www-form-urlencoded"), HTTPField("accept", "application/json"),
@@ -140,7 +199,7 @@ actor ProviderClient {
     } catch {
       throw .unavailable("the provider's token endpoint does not answer: \(Self.words(for: error))")
     }
-    return try ProviderTokens(status: response.status, body: response.body)
+    return try ProviderTokens(status: response.status, body: response.body, isRefresh: isRefresh)
   }
 
   private func verify(
@@ -148,10 +207,12 @@ actor ProviderClient {
   ) async throws(LoginFailure) -> JSONWebToken {
     guard let token = try? JSONWebToken(parsing: Array(text.utf8)) else { throw .refused("the ID token cannot be read") }
     var known: Known = try await known(login, oidc)
-    if (try? token.checkSignature(by: known.keys)) == nil {
+    if !known.provider.hasSigned(token, by: known.keys, for: oidc) {
       // The provider may have a new key.
       known = try await self.known(login, oidc, isOutdated: true)
-      guard (try? token.checkSignature(by: known.keys)) != nil else { throw .refused("the ID token has a wrong signature") }
+      guard known.provider.hasSigned(token, by: known.keys, for: oidc) else {
+        throw .refused("the ID token has a wrong signature")
+      }
     }
     try known.provider.check(token, for: oidc, expected, at: UInt64(max(0, clock.seconds)))
     return token

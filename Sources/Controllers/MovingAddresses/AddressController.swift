@@ -300,6 +300,9 @@ package actor AddressController: NodeComponent {
     if let refusal = post.refusal, now < refusal.until { return .unable(refusal.reason) }
     if let asked = workersAskedAt, now - asked > AddressLimits.workerSilence { return .unable("its workers do not run") }
     if let failure = entry.portFailure { return entry.openPorts == 0 ? .unable(failure) : .reserve(failure) }
+    if view.isCutOff, addresses.lacksEndpoints(at: entry.address) {
+      return .stranded("the node is cut off from its peers, and reaches no endpoint of its Gateways")
+    }
     if view.control.posture(of: local.name) != .active || addresses.drainsWithoutQuorum { return .reserve("the node drains") }
     return reasonNotReady.map { .reserve($0) } ?? .ready
   }
@@ -378,13 +381,14 @@ package actor AddressController: NodeComponent {
     let address = post.entry.address
     switch effect {
     case .add(let life):
-      guard let index = post.interface?.index else { return }
+      guard let index = post.interface?.index, post.interface?.keeps(address) != true else { return }
       if let other = post.addedTo, other != index { try? routes?.remove(address, from: other) }
       post.addedTo = index
       try routes?.add(address, to: index, life: life)
     case .remove:
       // It may have expired, or gone with its interface.
-      if let index = post.addedTo.take() ?? inheritedInterface(of: post) { try? routes?.remove(address, from: index) }
+      guard let index = post.addedTo.take() ?? inheritedInterface(of: post) else { return }
+      if surroundings.hook == nil || post.interface?.keeps(address) != true { try? routes?.remove(address, from: index) }
     case .send(let kind):
       guard let key = post.portKey, let hardware = post.interface?.hardware else { return }
       do throws(SystemError) { try ports[key]?.send(NeighbourPacket(kind, of: address.bytes), from: hardware) } catch {

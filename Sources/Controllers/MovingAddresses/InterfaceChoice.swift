@@ -16,7 +16,9 @@ enum InterfaceChoice {
     throws(Obstacle) -> HostInterface
   {
     let bytes = address.bytes
-    if let other = all.first(where: { $0.addresses.contains { $0.block.address == bytes && !$0.isTransient } }) {
+    if let other = all.first(where: { $0.keeps(address) }) {
+      // The cloud decides where the address leads, so its agent may add it here, or every host may have it.
+      if nodeAddress != nil, other.isRunning, names.isEmpty || names.contains(other.name) { return other }
       throw Obstacle(reason: "something else has put it on \(other.name); remove it there")
     }
     func subnetBits(_ interface: HostInterface) -> Int {
@@ -38,4 +40,9 @@ enum InterfaceChoice {
     }
     return chosen
   }
+}
+
+extension HostInterface {
+  /// Whether something else than a node has put the address there.
+  func keeps(_ address: IPAddress) -> Bool { addresses.contains { $0.block.address == address.bytes && !$0.isTransient } }
 }

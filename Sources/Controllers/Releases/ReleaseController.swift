@@ -2,9 +2,11 @@ import Cluster
 import Consensus
 import Inspection
 import MeshActors
+import MeshCompiler
 import MeshObjects
 import Primitives
 import Problems
+import SnapshotModel
 import Telemetry
 
 /// Drives releases. Every node closes the steps of its own counts; the holder of the configuration role judges, and writes entries.
@@ -26,6 +28,13 @@ package actor ReleaseController: NodeComponent {
   private var decoded: (stored: [RecordKey: ObjectRecord], all: [ReleaseRecord]) = ([:], [])
   private var stopped: [ObjectKey] = []
   private var openStep: UInt64?
+  private var stops: [ObjectKey: Stops] = [:]
+
+  private struct Stops {
+    /// Of the release.
+    let began: UInt64
+    var sides: (baseline: WorkloadStops, candidate: WorkloadStops) = (WorkloadStops(), WorkloadStops())
+  }
 
   private struct Judged: Sendable {
     let versions: [RecordKey: LogIndex]
@@ -44,15 +53,20 @@ package actor ReleaseController: NodeComponent {
     observer = ReleaseObserver(cluster)
   }
 
-  /// Two loops, since a verdict that waits for other nodes must not delay the end of a step.
+  /// Several loops, since a verdict that waits for other nodes must neither delay the end of a step nor miss a restart.
   package func run() async {
     async let closing: Void = Reconciler(cluster, on: [.objects, .auxiliary]).run { await closeStep() }
+    async let counting: Void = Reconciler(cluster, on: [.auxiliary, .registry], holding: .configuration).run {
+      await countStops()
+    } resign: {
+      await forgetStops()
+    }
     await Reconciler(cluster, on: [.objects, .auxiliary], holding: .configuration).run {
       await judgeAll()
     } resign: {
       (judged, judgedStep) = ([:], nil)
     }
-    await closing
+    _ = await (closing, counting)
   }
 
   package func problems() async -> [Problem] { ReleaseReports(records(in: cluster.view)).problems(stoppedHere: local.stopped) }
@@ -79,6 +93,28 @@ package actor ReleaseController: NodeComponent {
       if exchange(&stopped, with: now) != now { await refreshSnapshot() }
     }
     return .after(timeUntil(endOf: step))
+  }
+
+  private func forgetStops() { stops = [:] }
+
+  private func countStops() -> Reconciler.Next {
+    let (view, now, before) = (cluster.view, cluster.clock.milliseconds(), exchange(&stops, with: [:]))
+    for record in records(in: view) where record.release.phase.isUnderWay {
+      // A host that is lost says nothing about a version.
+      let workloads = view.workloadRecords(in: record.service.namespace).filter {
+        $0.health == .healthy || $0.health == .unreachable
+      }
+      let sides = record.sides
+      func serving(_ side: ReleaseSide) -> Set<String> {
+        Set(workloads.filter { sides.side(of: $0, behind: record.service.name) == side }.map(\.key))
+      }
+      var own =
+        before[record.service].flatMap { $0.began == record.release.began ? $0 : nil } ?? Stops(began: record.release.began)
+      own.sides.baseline.observe(serving(.primary), at: now)
+      own.sides.candidate.observe(serving(.canary), at: now)
+      stops[record.service] = own
+    }
+    return .never
   }
 
   private func timeUntil(endOf step: UInt64) -> Duration {
@@ -114,12 +150,13 @@ package actor ReleaseController: NodeComponent {
       judged[record.service] = Judged(versions: versions, callers: [])
       return await removeIfOrphaned(record, view.control)
     }
+    let stops = self.stops[record.service].flatMap { $0.began == record.release.began ? $0.sides : nil }
     let callers = judged.removeValue(forKey: record.service)?.callers ?? []
     let isSurvey =
       callers.isEmpty || CallSeriesSteps.step(at: cluster.clock.milliseconds()).number % ReleaseLimits.stepsBetweenSurveys == 0
-    var decision = await observer.decide(record, plan, in: view, asking: isSurvey ? nil : callers)
+    var decision = await observer.decide(record, plan, in: view, asking: isSurvey ? nil : callers, stops: stops)
     // An entry closes its steps for good, so it needs the counts of new callers, too.
-    if decision.needsEntry, !isSurvey { decision = await observer.decide(record, plan, in: view) }
+    if decision.needsEntry, !isSurvey { decision = await observer.decide(record, plan, in: view, stops: stops) }
     let isSettled = !decision.needsEntry && !ReleaseEntry(record, over: view.control).lacksStatus
     if !isSettled, await !write(decision.release, after: record, in: view) { return }
     judged[record.service] = Judged(versions: versions, callers: Set(decision.release.callers.keys))

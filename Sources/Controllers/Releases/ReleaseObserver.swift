@@ -17,15 +17,19 @@ public struct ReleaseObserver: Sendable {
 
   /// - Parameter callers: the nodes to ask; nil: all.
   public func decide(
-    _ record: ReleaseRecord, _ plan: ReleasePlan, in view: ClusterView, asking callers: Set<String>? = nil
+    _ record: ReleaseRecord, _ plan: ReleasePlan, in view: ClusterView, asking callers: Set<String>? = nil,
+    stops: (baseline: WorkloadStops, candidate: WorkloadStops)? = nil
   ) async -> ReleaseDecision {
     var facts = ReleaseDecision.Facts(
       now: cluster.clock.milliseconds(), selector: ReleaseRecord.selector(of: record.service, in: view.control))
     guard record.release.phase.isUnderWay else { return ReleaseDecision(record.release, plan, facts) }
     facts.olderNodes = view.liveOlderNodes.map(\.string)
-    facts.hasHealthyCandidate = Self.candidates(of: record, in: view).contains { $0.health == .healthy }
-    let forecast = SelectorForecast(
-      of: record.service, in: view.control, workloads: view.workloadRecords(in: record.service.namespace))
+    let (workloads, sides) = (view.workloadRecords(in: record.service.namespace), record.sides)
+    facts.hasHealthyCandidate = workloads.contains {
+      $0.health == .healthy && sides.side(of: $0, behind: record.service.name) == .canary
+    }
+    if let stops { facts.stops = stops }
+    let forecast = SelectorForecast(of: record.service, in: view.control, workloads: workloads)
     facts.harmOfPromotion = forecast.harm(ofPromoting: record.release, workloadsMin: plan.workloadsMin)?.description
     facts.harmOfRollback = forecast.harm(ofAborting: record.release)?.description
     let question = ReleaseQuestion(service: record.service, began: record.release.began, after: record.release.judged)

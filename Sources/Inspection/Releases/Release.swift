@@ -35,7 +35,7 @@ public struct Release: Hashable, Sendable {
   public var failedRequest: String?
   /// In milliseconds since 1970, as all moments here. It tells this release from others of the Service.
   public internal(set) var began: UInt64 = 0
-  /// Of the last change of phase or weight.
+  /// Of the last change of phase or weight, or the last stop of a workload of the candidate.
   public internal(set) var changed: UInt64 = 0
   /// Since when the candidate has no healthy endpoint.
   public internal(set) var unhealthySince: UInt64?

@@ -9,6 +9,8 @@ public struct ReleaseDecision: Sendable {
     /// The Service's; empty where there is none.
     public var selector: Release.Selector
     public var hasHealthyCandidate: Bool = true
+    /// As far as the judging node has seen them.
+    public var stops: (baseline: WorkloadStops, candidate: WorkloadStops) = (WorkloadStops(), WorkloadStops())
     /// What the forecast has against a promotion, and against going back.
     public var harmOfPromotion: String?
     public var harmOfRollback: String?
@@ -44,7 +46,8 @@ public struct ReleaseDecision: Sendable {
     let isMoved =
       (release.phase, release.weight, release.began, release.written, release.unhealthySince)
       != (stored.phase, stored.weight, stored.began, stored.written, stored.unhealthySince)
-    needsEntry = isMoved || release.judged >= stored.judged + InspectionLimits.unrecordedStepsMax
+    needsEntry =
+      isMoved || release.changed != stored.changed || release.judged >= stored.judged + InspectionLimits.unrecordedStepsMax
   }
 
   private mutating func followSelector() {
@@ -82,9 +85,13 @@ public struct ReleaseDecision: Sendable {
     let stopped = weighty(Set(facts.reports.filter(\.value.hasStopped).keys)).map {
       "\($0) stopped calling \(release.names.candidate) because of its failures there; \(verdict.sentence)"
     }
-    if let reason = verdict.decision == .takeBack ? verdict.sentence : stopped {
+    if let reason = verdict.decision == .takeBack ? verdict.sentence : stopped ?? crashes {
       guard let harm = facts.harmOfRollback else { return release.end(isPromoted: false, because: reason, at: facts.now) }
       return release.message = "the rollback waits: \(harm); \(reason)"
+    }
+    // A version has to run for a whole interval.
+    if facts.stops.candidate.count > facts.stops.baseline.count {
+      release.changed = max(release.changed, facts.stops.candidate.latest)
     }
     if let reason = reasonToHold {
       if release.phase != .waiting { release.move(to: .waiting, weight: release.weight, at: facts.now) }
@@ -126,6 +133,13 @@ public struct ReleaseDecision: Sendable {
   }
 
   private var verdict: Verdict { release.judges.verdict(at: release.weight, plan, release.names) }
+
+  private var crashes: String? {
+    let (baseline, candidate): (WorkloadStops, WorkloadStops) = facts.stops
+    guard !plan.skipsAnalysis, candidate.isCrashing(beside: baseline) else { return nil }
+    return
+      "the workloads of \(release.names.candidate) have stopped \(candidate.count) times, and those of \(release.names.baseline) \(baseline.count) times"
+  }
 
   private var reasonToHold: String? {
     if plan.isSuspended { return "the Canary is suspended" }

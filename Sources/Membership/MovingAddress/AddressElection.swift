@@ -11,6 +11,8 @@ public struct AddressElection: Sendable {
     case ready
     /// Holds the address only while no other node is ready.
     case reserve(String)
+    /// The same, and it is cut off from its peers and their endpoints. So it also gives way to a peer that only the link tells of.
+    case stranded(String)
     /// The node stops: it takes nothing, and keeps the address only while no other node would.
     case leaving
     case unable(String)
@@ -64,6 +66,8 @@ public struct AddressElection: Sendable {
     /// Until then the link is probed for a holder that gossip cannot tell of.
     var watchesUntil: Instant = .zero
     var stranger: (hardware: [UInt8], heardAt: Instant)?
+    /// When each peer has lately asked for the address.
+    var probes: [NodeName: [Instant]] = [:]
   }
 
   private struct Probing {
@@ -87,6 +91,8 @@ public struct AddressElection: Sendable {
   private var mayInherit: Bool = true
   private var isReloading: Bool = false
   private var steppedAt: Instant
+  /// Until then a stranded node does not ask for the address.
+  private var quietUntil: Instant = .zero
 
   public init(address: [UInt8], local: NodeName, asksLink: Bool, at now: Instant) {
     self.address = address
@@ -111,12 +117,13 @@ public struct AddressElection: Sendable {
     stance.heir = heir
     if let tenure {
       stance.phase = isReloading ? .reloading : .holding
+      if case .stranded(let reason) = situation.fitness { stance.report(reason) }
       if let stranger = tenure.stranger { stance.report(words(for: stranger.hardware)) }
       return stance
     }
     switch isReloading ? .leaving : situation.fitness {
     case .ready: stance.phase = .ready
-    case .reserve: stance.phase = .reserve
+    case .reserve, .stranded: stance.phase = .reserve
     case .leaving: stance.report("it stops or reloads")
     case .unable(let reason): stance.report(reason)
     }
@@ -125,6 +132,8 @@ public struct AddressElection: Sendable {
     }
     return stance
   }
+
+  private var isStranded: Bool { if case .stranded = situation.fitness { true } else { false } }
 
   private func peer(at hardware: [UInt8]) -> Peer? { situation.peers.first { $0.stance.hardware == hardware } }
 
@@ -174,11 +183,12 @@ public struct AddressElection: Sendable {
       guard let asked = probing, kind == .claim || hardware.lexicographicallyPrecedes(situation.hardware) else { return }
       probing?.unanswered = 0
       guard kind == .claim else { return }
+      if isStranded { return (probing, quietUntil) = (nil, now + ElectionLimits.strandedPause) }
       probing?.answeredBy = hardware
       if now - asked.since >= ElectionLimits.conflictTimeout { probing?.nextAt = now + ElectionLimits.renewal }
       return
     }
-    guard kind == .claim else { return }
+    guard kind == .claim else { return heardProbe(from: hardware, at: now, into: &effects) }
     guard let rival = peer(at: hardware) else {
       self.tenure?.stranger = (hardware, now)
       return defend(notWithin: ElectionLimits.strangerDefenceGap, at: now, into: &effects)
@@ -189,6 +199,16 @@ public struct AddressElection: Sendable {
     } else {
       giveUp(because: "\(rival.name) answers for it with a later claim", into: &effects)
     }
+  }
+
+  /// A stranded peer asks once and then pauses, so one that goes on asking can serve.
+  private mutating func heardProbe(from hardware: [UInt8], at now: Instant, into effects: inout [Effect]) {
+    guard case .stranded(let reason) = situation.fitness, !isReloading, let asking = peer(at: hardware) else { return }
+    let recent: [Instant] = (tenure?.probes[asking.name] ?? []).filter { now - $0 < ElectionLimits.insistence } + [now]
+    tenure?.probes[asking.name] = recent
+    guard recent.count >= ElectionLimits.probes else { return }
+    quietUntil = now + ElectionLimits.strandedPause
+    giveUp(because: "\(reason), and \(asking.name) asks for it", into: &effects)
   }
 
   /// From here on the address is only kept, with a longer life, for the process that follows.
@@ -230,7 +250,7 @@ public struct AddressElection: Sendable {
     var mayStay = true
     switch situation.fitness {
     case .ready: return
-    case .reserve(let why): (reason, heirs) = (why, heirs.filter { $0.stance.phase == .ready })
+    case .reserve(let why), .stranded(let why): (reason, heirs) = (why, heirs.filter { $0.stance.phase == .ready })
     case .leaving: reason = "the node stops"
     case .unable(let why): (reason, mayStay) = (why, false)
     }
@@ -278,6 +298,8 @@ public struct AddressElection: Sendable {
     let holder = holders.first { $0.state == .alive } ?? holders.first
     var isCandidate = situation.fitness == .ready
     if case .reserve = situation.fitness { isCandidate = true }
+    // In a cloud it would take the address from a holder that serves.
+    if isStranded { isCandidate = asksLink && now >= quietUntil }
     if exchange(&mayInherit, with: false), situation.isInherited {
       if isCandidate, holder == nil { return take(because: "the previous process held it", at: now, into: &effects) }
       effects.append(.remove)

@@ -14,6 +14,10 @@ public enum ElectionLimits {
   static let suspicion: Duration = SWIMConfiguration().suspicionMin
   /// Whoever still answers by then is no killed or frozen holder, and is asked less often.
   static let conflictTimeout: Duration = .seconds(4)
+  /// A peer that sends `probes` probes within this time wants the address.
+  static let insistence: Duration = .seconds(2)
+  /// Between two probes of a stranded node. It is longer than `insistence`.
+  static let strandedPause: Duration = .seconds(5)
   /// After the first announcement, for neighbours that have missed it.
   static let announcementDelays: [Duration] = [.seconds(1), .seconds(5)]
   /// Between two announcements against another node, and against a stranger, who may respond in kind (RFC 5227 2.4).

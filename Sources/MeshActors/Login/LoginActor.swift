@@ -100,13 +100,19 @@ package enum RefreshReply {
     case .failure(.refused(let reason)): [1] + reason.utf8
     case .failure(.unavailable(let reason)): [2] + reason.utf8
     case .failure(.misconfigured(let reason)): [3] + reason.utf8
+    case .failure(.providerError(let reason)): [4] + reason.utf8
     }
   }
 
   package static func outcome(of bytes: [UInt8]) -> Result<LoginSession, LoginFailure> {
     if bytes.first == 0, let session = LoginSession(bytes: Array(bytes.dropFirst())) { return .success(session) }
     let reason: String = String(decoding: bytes.dropFirst(), as: UTF8.self).printableStart
-    return .failure(bytes.first == 1 ? .refused(reason) : bytes.first == 3 ? .misconfigured(reason) : .unavailable(reason))
+    switch bytes.first {
+    case 1: return .failure(.refused(reason))
+    case 3: return .failure(.misconfigured(reason))
+    case 4: return .failure(.providerError(reason))
+    default: return .failure(.unavailable(reason))
+    }
   }
 }
 

@@ -22,6 +22,7 @@ public final class MovingAddresses: Sendable {
     var entries: [Entry] = []
     /// Beyond the limit.
     var excess: [MovingAddress] = []
+    var snapshot: MeshSnapshot?
   }
 
   private let state: Mutex<State> = Mutex(State())
@@ -43,7 +44,7 @@ public final class MovingAddresses: Sendable {
   /// Before the listeners of a snapshot are opened.
   func expect(_ addresses: [MovingAddress]) { AbsentAddresses.inForce = Set(addresses.compactMap { IPAddress($0.address) }) }
 
-  func use(_ addresses: [MovingAddress], servedBy listeners: [ListenerStatus]) {
+  func use(_ addresses: [MovingAddress], servedBy listeners: [ListenerStatus], of snapshot: MeshSnapshot?) {
     let entries = addresses.prefix(ElectionLimits.addressesMax).compactMap { definition -> Entry? in
       guard let address = IPAddress(definition.address) else { return nil }
       let own = listeners.filter { $0.listener.address.ip == address }
@@ -52,8 +53,17 @@ public final class MovingAddresses: Sendable {
         portFailure: own.compactMap(\.error).first?.description)
     }
     let excess = Array(addresses.dropFirst(ElectionLimits.addressesMax))
-    let before = state.withLock { exchange(&$0, with: State(entries: entries, excess: excess)) }
+    let new = State(entries: entries, excess: excess, snapshot: entries.isEmpty ? nil : snapshot)
+    let before = state.withLock { exchange(&$0, with: new) }
     if !entries.isEmpty || !before.entries.isEmpty { changes.signal() }
+  }
+
+  /// Whether the routes at an address have destinations, and none of those has a healthy endpoint.
+  package func lacksEndpoints(at address: IPAddress) -> Bool {
+    guard let snapshot = state.withLock({ $0.snapshot }) else { return false }
+    let listeners = snapshot.gateways.filter { $0.bind.flatMap { IPAddress($0) } == address }
+    let clusters = Set(listeners.flatMap(\.destinations).compactMap(\.cluster))
+    return !clusters.isEmpty && !clusters.contains { snapshot.clusters.peek($0).endpoints.contains { $0.health == .healthy } }
   }
 
   public func holdings(in view: ClusterView) -> [AddressHolding] {
@@ -116,6 +126,17 @@ package struct AddressRows {
         stance.phase == .unable && owner == view.raft.local || admits(owner, to: entry.definition)
       else { return nil }
       return AddressElection.Peer(name: owner, state: view.member(owner)?.state ?? .dead, stance: stance)
+    }
+  }
+}
+
+extension GatewayListener {
+  fileprivate var destinations: [WeightedDestination] {
+    switch role {
+    case .http, .https: table.ports.flatMap { $0.virtualHosts.flatMap { $0.routes.flatMap(\.destinations) } }
+    case .tls(_, let routes), .tcp(let routes), .udp(let routes): routes.flatMap(\.destinations)
+    case .passthrough(let routes): routes.flatMap(\.route.destinations)
+    case .autoPassthrough: []
     }
   }
 }

@@ -16,6 +16,8 @@ public struct CertificateRecords: Sendable {
   public let plan: CertificatePlan
   /// By Certificate, also of those that are gone.
   package let issuances: [ObjectKey: Issuance]
+  /// By issuer, the latest version among its certificates.
+  private let certificateVersions: [ObjectKey: UInt64]
 
   public init(_ control: ControlState) { self.init(control, after: nil) }
 
@@ -26,6 +28,11 @@ public struct CertificateRecords: Sendable {
       $0.control.revision == control.revision && $0.control.rights.teams == control.rights.teams ? $0 : nil
     }
     plan = same?.plan ?? Self.plan(of: control)
+    certificateVersions =
+      same?.certificateVersions
+      ?? Dictionary(
+        plan.certificates.values.map { ($0.issuer, control.objects[RecordKey($0.origin)]?.version.number ?? 0) },
+        uniquingKeysWith: max)
     var issuances: [ObjectKey: Issuance] = [:]
     for (record, stored) in control.auxiliary.mesh[Self.orders] {
       let key = ObjectKey(.certificate, of: record)
@@ -69,10 +76,12 @@ public struct CertificateRecords: Sendable {
     return "\(([issuer.key] + secrets).map(version))"
   }
 
-  /// Nil while the record is of other settings.
-  func currentRegistration(of issuer: CertificatePlan.Issuer) -> AccountRecord? {
+  package func certificateVersion(of issuer: ObjectKey) -> UInt64 { certificateVersions[issuer] ?? 0 }
+
+  /// Nil while a new attempt is due at once.
+  package func currentRegistration(of issuer: CertificatePlan.Issuer) -> AccountRecord? {
     let stored = registration(of: issuer.key)
-    return stored.request == request(of: issuer) ? stored : nil
+    return stored.isCurrent(for: request(of: issuer), certificateVersion: certificateVersion(of: issuer.key)) ? stored : nil
   }
 
   // MARK: Certificates
@@ -100,6 +109,7 @@ public struct CertificateRecords: Sendable {
     goal.renewal = RenewalRule(
       before: certificate.spec.renewBefore?.components.seconds, percentage: certificate.spec.renewBeforePercentage,
       asksAuthority: account.asksForRenewalTimes)
+    goal.form = "\(certificate.spec.privateKey.algorithm) \(certificate.spec.privateKey.bits) \(account.profile ?? "")"
     goal.thumbprint = currentRegistration(of: issuer).flatMap { $0.url == nil ? nil : $0.thumbprint }
     return goal
   }

@@ -88,7 +88,7 @@ public struct CertificateReports: Sendable {
       } else {
         report.problem = reason
       }
-    } else if let order = issuance.order {
+    } else if let order = issuance.order, !issuance.keepsFailedOrder(at: now) {
       report.progress = order.progress + (order.warning.map { ": \($0)" } ?? "")
     } else {
       goal.validations = ledger.issuances.filter { $0.key != key }.flatMap(\.value.validations)

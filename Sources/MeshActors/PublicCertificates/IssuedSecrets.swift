@@ -45,7 +45,8 @@ package struct IssuedSecrets {
 
   /// A MAC key, which providers hand out in either alphabet of base64.
   package func encodedKey(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer) throws -> [UInt8] {
-    let text = String(decoding: try value(reference, of: issuer), as: UTF8.self).filter { !$0.isWhitespace }
+    let saved = try value(reference, of: issuer)
+    let text = String(decoding: (try? SavedText.utf8(saved)) ?? saved, as: UTF8.self).filter { !$0.isWhitespace }
     guard let key = Base64.decode(anyForm: text), !key.isEmpty else {
       throw ACMEProblem("the value in the \(issuer.secret(reference)) is not base64: store the key as the provider shows it")
     }
@@ -76,6 +77,14 @@ package struct IssuedSecrets {
     guard origin == server || origin == nil && meta.annotations[Self.issuerName] == certificate.issuer.name else { return nil }
     let identifier = leaf.authorityKeyIdentifier.map { RenewalInformation.identifier(authorityKey: $0, serial: leaf.serial) }
     return Issuance.Held(notBefore: leaf.notBefore, notAfter: leaf.notAfter, identifier: origin == nil ? nil : identifier)
+  }
+
+  /// Nil unless an authority has issued what the Secret holds.
+  package func files(of certificate: CertificatePlan.Certificate) -> (chain: [UInt8], key: [UInt8])? {
+    guard let (meta, secret) = open(certificate.secret), let origin = meta.annotations[Self.mark], origin != Self.temporary,
+      let chain = secret.certificateChain, let key = secret.privateKey
+    else { return nil }
+    return (chain, key)
   }
 
   package func newAccountKey(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer) -> Document {

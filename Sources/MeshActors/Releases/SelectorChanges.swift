@@ -74,6 +74,8 @@ struct SelectorChanges {
       let isWayBack = release.phase == .succeeded && selector == release.baseline
       let failure =
         release.phase == .failed && selector == release.candidate ? ", which was rolled back: \(release.message)" : nil
+      let ended = release.phase.isUnderWay ? forecast(of: service)?.harm(ofAborting: release) : nil
+      let harm = ended.map { finding(.warning, "this selector ends the release of \(release.names.candidate), and \($0)") }
       release.begin(selector, at: 0)
       let hint =
         isWayBack ? "to go back at once, use mesh-node rollout undo \(place) instead" : "see: mesh-node rollout status \(place)"
@@ -83,7 +85,7 @@ struct SelectorChanges {
           "this selector begins a release from \(release.names.baseline) to \(release.names.candidate)\(failure ?? "")",
           hint: hint)
       ]
-        + (forecast(of: service)?.bypasses ?? []).map { finding(.info, $0) }
+        + [harm].compactMap(\.self) + (forecast(of: service)?.bypasses ?? []).map { finding(.info, $0) }
     }
   }
 }

@@ -103,7 +103,8 @@ public struct SelectorForecast: Sendable {
   }
 
   static let otherSites: String =
-    "the service is exported, and callers of other sites get only the old version until the promotion; their requests are not analyzed"
+    "the service is exported, and callers of other sites get only the old version until the promotion; their requests are not analyzed, "
+    + "and their routes to a subset of the old version fail afterwards"
 
   private func harm(
     from old: [WorkloadRecord], to new: [WorkloadRecord], named side: String, keeping kept: [WorkloadRecord] = []

@@ -321,7 +321,7 @@ public actor SnapshotPublisher {
       report(unopened, Set(listeners.filter { $0.error == nil }.map(\.listener.name)))
     }
     if !failed.isEmpty || endingsFeed.awaitsDeadNode { refreshLater() }
-    movingAddresses.use(compiler.movingAddresses, servedBy: listeners)
+    movingAddresses.use(compiler.movingAddresses, servedBy: listeners, of: snapshot)
     served = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings + confinedFeed.findings,
       notEnforced: decoded.notEnforced, openGuards: decoded.openGuards, unopened: unopened,

@@ -129,7 +129,7 @@ extension LoginAttachments {
     }.map { listener in
       GatewayLogins.Site(
         host: listener.spec.hostname ?? "*", routes: routes[listener.gateway] ?? [],
-        login: login(of: listener.gateway, listener: listener.owner == listener.gateway ? listener.spec.name : nil))
+        login: login(of: listener.owner, listener: listener.spec.name))
     }
   }
 }

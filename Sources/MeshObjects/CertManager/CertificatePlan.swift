@@ -93,7 +93,8 @@ public struct CertificatePlan: Sendable {
   private func obstacle(of certificate: Certificate) -> String? {
     if let obstacle = certificate.spec.obstacle { return obstacle }
     if certificate.isOfTeam, certificate.spec.issuer.isOfCluster {
-      return "a ClusterIssuer proves names that are not the team's: write an Issuer in \(certificate.key.namespace)"
+      return
+        "a ClusterIssuer proves names that are not the team's: write an Issuer in \(certificate.key.namespace), and name it in issuerRef or with --issuer"
     }
     guard let issuer = issuers[certificate.issuer] else { return "there is no \(certificate.issuer)" }
     guard let account = issuer.spec.acme, issuer.spec.obstacle == nil else {

@@ -1,12 +1,24 @@
 import Primitives
-
 /// The objects that bring a service to HTTPS under a host name: what `mesh-node expose` writes.
+import Telemetry
+
 public struct Exposure: Sendable {
   struct Document {
     let key: ObjectKey
     let tree: YAMLNode
 
     var isGateway: Bool { key.kind == .gateway || key.kind == .kubernetesGateway }
+  }
+
+  /// What `service` names.
+  public enum TargetKind: Sendable {
+    case service
+    /// A host of the mesh, such as that of a ServiceEntry.
+    case hostname
+    /// An IP address or a name of the DNS, which gets a ServiceEntry.
+    case address
+    /// Another exposed host, to which clients are sent.
+    case redirect
   }
 
   /// Marks the objects that the command may write again. At a Gateway with it, gateways set the forwarded headers.
@@ -17,7 +29,11 @@ public struct Exposure: Sendable {
 
   public var namespace: String
   public var service: String
+  public var kind: TargetKind = .service
   public var port: UInt16
+  /// The prefix of the paths that lead to the target; nil: all others.
+  public var path: String?
+  public var options: HostOptions = HostOptions()
   public var issuer: ObjectKey
   public var plainPort: UInt16 = 80
   public var securePort: UInt16 = 443
@@ -29,7 +45,24 @@ public struct Exposure: Sendable {
     (self.namespace, self.service, self.port, self.issuer) = (namespace, service, port, issuer)
   }
 
-  var backend: GatewayWays.Backend { GatewayWays.Backend(service: "\(service).\(namespace)", port: Int(port)) }
+  var backend: GatewayWays.Backend { GatewayWays.Backend(ExposedRoute(self).backend, in: namespace) }
+
+  private var entryName: String { "to-\(Self.name(of: service.replacing(":", with: "-")))-\(port)" }
+  var backendHost: String { kind == .address ? "\(entryName).\(namespace).expose.internal" : service }
+
+  /// The ServiceEntry of an address. Hosts with the same target share it.
+  var entry: Document? {
+    guard kind == .address else { return nil }
+    let own = YAMLNode.map([("number", .number(Int(port))), ("name", .text("http")), ("protocol", .text("HTTP"))])
+    return Self.document(
+      .serviceEntry, entryName, in: namespace,
+      [
+        ("hosts", .texts([backendHost])),
+        ("exportTo", .texts([namespace, GatewayDefinition.defaultNamespace].removingRepeats())),
+        ("ports", .list([own])), ("resolution", .text(AddressForm.isAddress(service) ? "STATIC" : "DNS")),
+        ("endpoints", .list([.map([("address", .text(service))])])),
+      ])
+  }
 
   package static func hasWritten(_ object: MeshObject) -> Bool { object.meta.labels[label.key] == label.value }
 
@@ -77,19 +110,37 @@ public struct Exposure: Sendable {
     return document(.clusterIssuer, name, in: nil, [("acme", .map(account))]).tree.yaml
   }
 
+  /// A Certificate that no Gateway uses.
+  ///
+  /// - Parameter attempt: as for `objects(for:retrying:)`.
+  public static func certificate(
+    _ name: String, in namespace: String, for hosts: [String], by issuer: ObjectKey, retrying attempt: Int64?
+  ) -> String {
+    certificateDocument(name, in: namespace, for: hosts, by: issuer, retrying: attempt).tree.yaml
+  }
+
+  private static func certificateDocument(
+    _ name: String, in namespace: String, for hosts: [String], by issuer: ObjectKey, retrying attempt: Int64?
+  ) -> Document {
+    let reference = YAMLNode.map([("kind", .text(issuer.kind.rawValue)), ("name", .text(issuer.name))])
+    var time: [UInt8] = []
+    if let attempt { UTCTime.append(milliseconds: UInt64(clamping: attempt), to: &time) }
+    return document(
+      .certificate, name, in: namespace,
+      [("secretName", .text("\(name)-tls")), ("dnsNames", .texts(hosts)), ("issuerRef", reference)],
+      annotations: time.isEmpty ? [] : [(retryAnnotation, .text(String(decoding: time, as: UTF8.self)))])
+  }
+
   /// What a first run writes.
   public func documents(for host: String) -> [String] { objects(for: host).map(\.tree.yaml) }
 
-  /// - Parameter attempt: the time of the next order after a failed one. As an annotation it changes the Certificate, which ends
-  ///   the pause.
+  /// - Parameter attempt: the time of a retry, in milliseconds since 1970. As an annotation it changes the Certificate, which
+  ///   ends the pause after a failed order.
   func objects(for host: String, retrying attempt: Int64? = nil) -> [Document] {
     let name = Self.name(of: host)
     let secret = YAMLNode.text("\(name)-tls")
-    let reference = YAMLNode.map([("kind", .text(issuer.kind.rawValue)), ("name", .text(issuer.name))])
-    let certificate = Self.document(
-      .certificate, name, in: Self.certificateNamespace(for: namespace, isIstio: isIstio),
-      [("secretName", secret), ("dnsNames", .list([.text(host)])), ("issuerRef", reference)],
-      annotations: attempt.map { [(Self.retryAnnotation, .text(CertificateReport.time($0)))] } ?? [])
+    let place = Self.certificateNamespace(for: namespace, isIstio: isIstio)
+    let certificate = Self.certificateDocument(name, in: place, for: [host], by: issuer, retrying: attempt)
     return [certificate] + (isIstio ? istioDocuments(name, host, secret) : gatewayAPIDocuments(name, host, secret))
   }
 
@@ -105,11 +156,10 @@ public struct Exposure: Sendable {
       server("http", plainPort, []), server("https", securePort, [("mode", .text("SIMPLE")), ("credentialName", secret)]),
     ]
     // `httpsRedirect` would lead to port 443 only.
-    var target: [(String, YAMLNode)] = [("scheme", .text("https"))]
+    var target: [(String, YAMLNode)] = [("scheme", .text("https")), ("redirectCode", .number(308))]
     target.append(securePort == 443 ? ("derivePort", .text("FROM_PROTOCOL_DEFAULT")) : ("port", .number(Int(securePort))))
     let redirect = YAMLNode.map([("match", .list([.map([("port", .number(Int(plainPort)))])])), ("redirect", .map(target))])
-    let destination = YAMLNode.map([("host", .text(service)), ("port", .map([("number", .number(Int(port)))]))])
-    let route = YAMLNode.map([("route", .list([.map([("destination", destination)])]))])
+    let route = ExposedRoute(self).firstRule
     return [
       Self.document(
         .gateway, name, in: namespace, [("selector", .map([("istio", .text("ingressgateway"))])), ("servers", .list(servers))]),
@@ -126,11 +176,11 @@ public struct Exposure: Sendable {
       ]
       return .map(fields + more)
     }
-    func route(_ own: String, at listener: String, _ rule: (String, YAMLNode)) -> Document {
+    func route(_ own: String, at listener: String, _ rule: YAMLNode) -> Document {
       let parent = YAMLNode.map([("name", .text(name)), ("sectionName", .text(listener))])
       return Self.document(
         .httpRoute, own, in: namespace,
-        [("parentRefs", .list([parent])), ("hostnames", .list([.text(host)])), ("rules", .list([.map([rule])]))])
+        [("parentRefs", .list([parent])), ("hostnames", .list([.text(host)])), ("rules", .list([rule]))])
     }
     let tls = YAMLNode.map([("certificateRefs", .list([.map([("name", secret)])]))])
     var gateway: [(String, YAMLNode)] = [
@@ -138,18 +188,17 @@ public struct Exposure: Sendable {
       ("listeners", .list([listener("http", plainPort), listener("https", securePort, [("tls", tls)])])),
     ]
     if !addresses.isEmpty { gateway.append(("addresses", .list(addresses.map { .map([("value", .text($0))]) }))) }
-    var target: [(String, YAMLNode)] = [("scheme", .text("https")), ("statusCode", .number(301))]
+    var target: [(String, YAMLNode)] = [("scheme", .text("https")), ("statusCode", .number(308))]
     if securePort != 443 { target.append(("port", .number(Int(securePort)))) }
     let redirect = YAMLNode.map([("type", .text("RequestRedirect")), ("requestRedirect", .map(target))])
-    let backend = YAMLNode.map([("name", .text(service)), ("port", .number(Int(port)))])
     return [
       Self.document(.kubernetesGateway, name, in: namespace, gateway),
-      route(name, at: "https", ("backendRefs", .list([backend]))),
-      route("\(name).redirect", at: "http", ("filters", .list([redirect]))),
+      route(name, at: "https", ExposedRoute(self).firstRule),
+      route("\(name).redirect", at: "http", .map([("filters", .list([redirect]))])),
     ]
   }
 
-  private static func document(
+  static func document(
     _ kind: ObjectKind, _ name: String, in namespace: String?, _ spec: [(String, YAMLNode)],
     annotations: [(String, YAMLNode)] = []
   ) -> Document {

@@ -41,9 +41,9 @@ struct ExposureUpdate {
     case .kubernetesGateway:
       return try listeners(tree, of: stored).changing(["spec"]) { Self.copying(["addresses"], from: fresh["spec"], to: $0) }
     case .gateway: return try listeners(tree, of: stored)
-    case .virtualService: return try istioRedirect(backends(tree, rules: "http", match: "match", at: ["route", "destination"]))
+    case .virtualService: return try istioRedirect(ExposedRoute(exposure).updated(tree))
     case .httpRoute where stored.key.name == Exposure.name(of: host):
-      return try backends(tree, rules: "rules", match: "matches", at: ["backendRefs"])
+      return try ExposedRoute(exposure).updated(tree)
     default: return redirect(tree)
     }
   }
@@ -109,35 +109,6 @@ struct ExposureUpdate {
         $0.setting("port", to: redirectPort).setting(
           "derivePort", to: redirectPort == nil ? .text("FROM_PROTOCOL_DEFAULT") : nil)
       }
-    }
-  }
-
-  // MARK: Backends
-
-  /// Replaces the backend that the rules without conditions lead to, wherever the route names it.
-  private func backends(_ tree: YAMLNode, rules: String, match: String, at path: ArraySlice<String>) throws(Obstacle)
-    -> YAMLNode
-  {
-    func backend(_ node: YAMLNode) -> GatewayWays.Backend { GatewayWays.Backend(node, in: exposure.namespace) }
-    let all: [YAMLNode] = tree.nodes(at: ["spec", rules])
-    let general: [YAMLNode] = all.filter { $0[match] == nil }.flatMap { $0.nodes(at: path) }
-    let present: Set<GatewayWays.Backend> = Set((general.isEmpty ? all.flatMap { $0.nodes(at: path) } : general).map(backend))
-    let wanted: GatewayWays.Backend = exposure.backend
-    if present.contains(wanted) { return tree }
-    guard present.count == 1, let old = present.first else {
-      throw Obstacle(
-        reason: "it has \(present.isEmpty ? "no backend" : "several backends"), and \(exposure.service) is none of them")
-    }
-    let (name, port): (YAMLNode, YAMLNode) = (.text(exposure.service), .number(Int(exposure.port)))
-    let whole: [String] = ["spec", rules] + Array(path)
-    return tree.changing(whole[...]) { node in
-      guard backend(node) == old else { return node }
-      guard node["host"] != nil else {
-        return ["group", "kind", "namespace"].reduce(node) { $0.setting($1, to: nil) }.setting("name", to: name).setting(
-          "port", to: port)
-      }
-      let destination: YAMLNode = old.service == wanted.service ? node : .map([("host", name)])
-      return destination.setting("port", to: .map([("number", port)]))
     }
   }
 }

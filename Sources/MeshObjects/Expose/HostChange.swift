@@ -18,7 +18,7 @@ struct HostChange {
   init(_ update: ExposureUpdate, to written: [MeshObject], in ways: GatewayWays, dedicated: Set<ObjectKey>) {
     var other: Exposure = update.exposure
     other.isIstio.toggle()
-    other.addresses = []
+    (other.addresses, other.options) = ([], HostOptions())
     let former: MeshObject? = other.objects(for: update.host).first(where: \.isGateway).flatMap { ways.objects[$0.key] }
     let ports: ExposureUpdate.Ports = ExposureUpdate(other, host: update.host, gateway: former).former
     (other.plainPort, other.securePort) = (ports.plain ?? other.plainPort, ports.secure ?? other.securePort)
@@ -68,7 +68,10 @@ struct HostChange {
       let others: YAMLNode? = metadata["annotations"]?.setting(Exposure.retryAnnotation, to: nil)
       return metadata.setting("annotations", to: DocumentTree(others).entries.isEmpty ? nil : others)
     }
-    return compared.firstDifference(from: fresh)
+    // Version 0.2.0 wrote other redirects.
+    let former: YAMLNode = fresh.changing(["spec", "http", "redirect"]) { $0.setting("redirectCode", to: nil) }
+      .changing(["spec", "rules", "filters", "requestRedirect", "statusCode"]) { _ in .number(301) }
+    return compared.firstDifference(from: former) == nil ? nil : compared.firstDifference(from: fresh)
   }
 
   // MARK: Other ports
@@ -153,9 +156,21 @@ struct HostChange {
     }
   }
 
+  var remarks: [String] { rivals + guardedNames }
+
+  /// The same host of `expose` in other namespaces.
+  private var rivals: [String] {
+    let ports: Set<UInt16> = [update.exposure.securePort]
+    return otherWays.filter { way in
+      way.gateway.key.namespace != update.exposure.namespace && Exposure.hasWritten(way.gateway)
+        && way.gateway.key.name == Exposure.name(of: host) && way.serves(host, atAnyOf: ports)
+        && sharesGateways(with: way.gateway)
+    }.map { "\(host) is also exposed in the namespace \($0.gateway.key.namespace), and only one of the two is served" }
+  }
+
   /// For an open host, the other names under which its service is guarded.
-  var remarks: [String] {
-    guard let gateway, let route else { return [] }
+  private var guardedNames: [String] {
+    guard let gateway, let route, !update.exposure.options.addsGuard else { return [] }
     let own: GatewayWays.Way = GatewayWays.Way(
       gateway: gateway, listeners: GatewayWays.listeners(of: gateway), route: route, delegates: [], routeHosts: [host])
     guard ways.guards(of: own).isEmpty else { return [] }

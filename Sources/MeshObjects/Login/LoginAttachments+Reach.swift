@@ -30,7 +30,7 @@ extension LoginAttachments {
 
   private var loginsOfGateways: [ObjectKey: Set<Int>] {
     places.reduce(into: [:]) { found, place in
-      if !logins[place.value].isOpen { found[place.key.gateway, default: []].insert(place.value) }
+      if !logins[place.value].isOpen { found[gateway(of: place.key.owner), default: []].insert(place.value) }
     }
   }
 

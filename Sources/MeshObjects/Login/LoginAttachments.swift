@@ -6,7 +6,7 @@ package struct LoginAttachments: Sendable {
   /// The kinds that decide what a policy guards, and how.
   package static let kinds: Set<ObjectKind> = [
     .securityPolicy, .secret, .referenceGrant, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .gateway,
-    .virtualService,
+    .virtualService, .backendTLSPolicy, .configMap,
   ]
 
   package struct Policy: Sendable {
@@ -22,9 +22,9 @@ package struct LoginAttachments: Sendable {
     fileprivate(set) var gaps: [GuardGap] = []
   }
 
-  /// A Gateway, or one of its listeners.
+  /// A Gateway or ListenerSet, or one of its listeners.
   struct Place: Hashable {
-    let gateway: ObjectKey
+    let owner: ObjectKey
     var listener: String?
   }
 
@@ -49,19 +49,26 @@ package struct LoginAttachments: Sendable {
     for stored in all where Self.kinds.contains(stored.key.kind) { objects[stored.key] = stored.object }
     findParents(teams: teams)
     let secrets: LoginSecrets = LoginSecrets(all)
+    let authorities: ProviderAuthorities = ProviderAuthorities(all)
     let settings: MeshObject? = all.first { $0.key == MeshConfiguration.key }?.object
     let root: String = MeshConfiguration.of(settings)?.rootNamespace ?? MeshConfiguration.key.namespace
     for stored in written {
       guard case .securityPolicy(let spec) = stored.object.spec, spec.hasMethod || !spec.hasOtherGuards else { continue }
-      add(spec, stored, secrets, root: root)
+      add(spec, stored, secrets, authorities, root: root)
     }
     judgeDelegates(teams: teams)
     for index in policies.indices where teams.contains(policies[index].key.namespace) { confine(index) }
   }
 
-  /// The index of the login of a Gateway's listener.
-  package func login(of gateway: ObjectKey, listener: String? = nil) -> Int? {
-    places[Place(gateway: gateway, listener: listener)] ?? places[Place(gateway: gateway)]
+  /// The index of the login of a listener. That of a ListenerSet has the login of its Gateway unless it has its own.
+  package func login(of owner: ObjectKey, listener: String? = nil) -> Int? {
+    places[Place(owner: owner, listener: listener)] ?? places[Place(owner: owner)] ?? places[Place(owner: gateway(of: owner))]
+  }
+
+  /// The parent of a ListenerSet; a Gateway itself.
+  func gateway(of owner: ObjectKey) -> ObjectKey {
+    guard case .listenerSet(let set)? = objects[owner]?.spec else { return owner }
+    return set.parentKey(from: owner.namespace)
   }
 
   package var findings: [Finding] {
@@ -155,7 +162,9 @@ package struct LoginAttachments: Sendable {
 
   // MARK: Policies
 
-  private mutating func add(_ spec: LoginPolicy, _ stored: StoredObject, _ secrets: LoginSecrets, root: String) {
+  private mutating func add(
+    _ spec: LoginPolicy, _ stored: StoredObject, _ secrets: LoginSecrets, _ authorities: ProviderAuthorities, root: String
+  ) {
     let namespace: String = stored.key.namespace
     var policy: Policy = Policy(key: stored.key)
     var login: Login = secrets.login(of: spec, stored, warnings: &policy.warnings)
@@ -169,6 +178,16 @@ package struct LoginAttachments: Sendable {
     if let issuers = stored.object.meta.annotations[LoginPolicy.issuersAnnotation] {
       login.oidc?.otherIssuers = issuers.split { $0 == "," || $0.isWhitespace }.map(String.init)
     }
+    login.oidc?.authorities = authorities.authorities(
+      of: spec.oidc?.backends ?? [], from: namespace, warnings: &policy.warnings)
+    if let written = stored.object.meta.annotations[LoginPolicy.claimHeadersAnnotation] {
+      // An application that trusts these headers must not get a client's own.
+      let headers: [OpenIDLogin.ClaimHeader]? = LoginPolicy.claimHeaders(in: written)
+      login.oidc?.claimHeaders = headers ?? []
+      if headers == nil {
+        login.problem = "\(LoginPolicy.claimHeadersAnnotation) is not a list such as x-user=sub,x-email=email; correct it"
+      }
+    }
     policies.append(policy)
     logins.append(login)
     for target in spec.targets { attach(policies.count - 1, to: target) }
@@ -176,8 +195,8 @@ package struct LoginAttachments: Sendable {
 
   private mutating func attach(_ index: Int, to target: LoginPolicy.Target) {
     let key: ObjectKey = ObjectKey(kind: target.kind, namespace: policies[index].key.namespace, name: target.name)
-    let isGateway: Bool = key.kind == .gateway || key.kind == .kubernetesGateway
-    let gateways: Set<ObjectKey> = isGateway ? [key] : parents[key] ?? []
+    let isGateway: Bool = [.gateway, .kubernetesGateway, .listenerSet].contains(key.kind)
+    let gateways: Set<ObjectKey> = isGateway ? [gateway(of: key)] : parents[key] ?? []
     func note(_ effect: GuardGap.Effect, _ message: String) {
       let gap: GuardGap = GuardGap(effect, of: policies[index].key, code: Finding.Code.login, at: .spec, message, hint: nil)
       policies[index].gaps.append(gap)
@@ -200,7 +219,7 @@ package struct LoginAttachments: Sendable {
       logins[index].problem = problem
       note(.unattached, "its routes answer 500: \(problem)")
     }
-    let place: Place = Place(gateway: key, listener: position.map { sections[$0] })
+    let place: Place = Place(owner: key, listener: position.map { sections[$0] })
     let route: GatewayLogins.Target = GatewayLogins.Target(key, rule: position)
     if let older = isGateway ? places[place] : targets[route], older != index {
       return refuse("Conflicted", "the older \(policies[older].key) protects the \(key) instead; delete one of the two")
@@ -222,6 +241,7 @@ package struct LoginAttachments: Sendable {
   private func sections(of key: ObjectKey, _ object: MeshObject) -> [String] {
     switch object.spec {
     case .kubernetesGateway(let gateway): gateway.listeners.map(\.name)
+    case .listenerSet(let set): set.listeners.map(\.name)
     case .httpRoute(let route): route.rules.map(\.name)
     case .grpcRoute(let route): route.rules.map(\.name)
     default: []
@@ -231,6 +251,7 @@ package struct LoginAttachments: Sendable {
   private static func hasOpaquePorts(_ object: MeshObject, section: String?) -> Bool {
     switch object.spec {
     case .kubernetesGateway(let gateway): gateway.listeners.contains { !$0.carriesRequests && $0.name == section ?? $0.name }
+    case .listenerSet(let set): set.listeners.contains { !$0.carriesRequests && $0.name == section ?? $0.name }
     case .gateway(let gateway): gateway.servers.contains { !$0.carriesRequests }
     case .virtualService(let service): !service.tcp.isEmpty || !service.tls.isEmpty
     default: false
@@ -239,11 +260,13 @@ package struct LoginAttachments: Sendable {
 
   private mutating func confine(_ index: Int) {
     let policy: Policy = policies[index]
-    let guarded: [ObjectKey] = places.filter { !logins[$0.value].isOpen }.map(\.key.gateway)
-    guard let gateway = guarded.filter({ $0.namespace != policy.key.namespace && policy.gateways.contains($0) }).min() else {
+    let guarded: [ObjectKey] = places.filter { !logins[$0.value].isOpen }.map(\.key.owner)
+    guard
+      let owner = guarded.filter({ $0.namespace != policy.key.namespace && policy.gateways.contains(gateway(of: $0)) }).min()
+    else {
       return
     }
-    logins[index].problem = "a team cannot replace the login of the \(gateway); delete the policy"
+    logins[index].problem = "a team cannot replace the login of the \(owner); delete the policy"
   }
 }
 

@@ -31,6 +31,21 @@ extension LoginPolicy: FieldDecodable {
     }
   }
 
+  /// - Parameter header: in lower case.
+  static func canNameClient(_ header: String) -> Bool {
+    let reserved: [String] = ["host", "cookie", "connection", "content-length", "transfer-encoding", "upgrade", "te", "expect"]
+    return NameForm.isFieldName(header) && !reserved.contains(header) && !header.hasPrefix("x-mesh-")
+  }
+
+  /// Nil where the annotation is malformed.
+  static func claimHeaders(in annotation: String) -> [OpenIDLogin.ClaimHeader]? {
+    let pairs: [[Substring]] = annotation.filter { !$0.isWhitespace }.split(separator: ",").map { $0.split(separator: "=") }
+    let all: [OpenIDLogin.ClaimHeader] = pairs.filter { $0.count == 2 }.map {
+      OpenIDLogin.ClaimHeader(header: $0[0].lowercased(), claim: String($0[1]))
+    }.filter { canNameClient($0.header) && $0.header != "authorization" }
+    return all.count == pairs.count && all.count <= LoginPolicyLimits.itemsMax ? all : nil
+  }
+
   static func unenforcedGuards(in spec: DocumentTree) -> [UnenforcedGuard] {
     otherGuards.filter { spec[$0.field].exists }.map {
       UnenforcedGuard("\($0.field) of a SecurityPolicy", at: .spec / $0.field, use: $0.replacement)
@@ -44,12 +59,13 @@ extension LoginPolicy.Target: FieldDecodable {
     let group: String = fields.string("group") ?? (written == "VirtualService" ? ObjectKind.gateway.group : GatewayAPI.group)
     name = fields.requiredString("name")
     section = fields.string("sectionName")
-    let kinds: [ObjectKind] = [.kubernetesGateway, .httpRoute, .grpcRoute, .gateway, .virtualService]
+    let kinds: [ObjectKind] = [.kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .gateway, .virtualService]
     guard let known = ObjectKind(group: group, documentKind: written), kinds.contains(known) else {
       fields.error(
         "kind", "a login cannot protect a \(written.prefix(80)) of '\(group.prefix(80))'",
         hint:
-          "name a Gateway, HTTPRoute or GRPCRoute of \(GatewayAPI.group), or a Gateway or VirtualService of networking.istio.io"
+          "name a Gateway, ListenerSet, HTTPRoute or GRPCRoute of \(GatewayAPI.group), "
+          + "or a Gateway or VirtualService of networking.istio.io"
       )
       return
     }
@@ -113,6 +129,7 @@ extension LoginPolicy.APIKeys: FieldDecodable {
 extension LoginPolicy.OpenID: FieldDecodable {
   private struct Provider: FieldDecodable {
     var settings: OpenIDLogin = OpenIDLogin()
+    var backends: [GatewayAPI.ObjectReference] = []
 
     init(_ fields: inout Fields) {
       settings.issuer = fields.requiredString("issuer")
@@ -125,8 +142,20 @@ extension LoginPolicy.OpenID: FieldDecodable {
       settings.authorizationEndpoint = fields.loginURL("authorizationEndpoint")
       settings.tokenEndpoint = fields.loginURL("tokenEndpoint")
       settings.endSessionEndpoint = fields.loginURL("endSessionEndpoint")
-      for name in ["backendRefs", "backendSettings"] where fields.has(name) {
-        fields.report.notEnforced(fields.path / name, "the provider is called at its URLs, and verified by the system's CAs")
+      backends = (fields.boundedList("backendRefs") as [Backend]).map(\.reference)
+      if fields.has("backendSettings") {
+        fields.report.notEnforced(fields.path / "backendSettings", "the provider is called at its URLs")
+      }
+    }
+  }
+
+  private struct Backend: FieldDecodable {
+    let reference: GatewayAPI.ObjectReference
+
+    init(_ fields: inout Fields) {
+      reference = ReferenceFields(&fields).completed(kind: "Service", group: "")
+      for name in ["weight", "fallback"] where fields.has(name) {
+        fields.report.notEnforced(fields.path / name, "the provider is called at its URLs")
       }
     }
   }
@@ -172,7 +201,7 @@ extension LoginPolicy.OpenID: FieldDecodable {
   }
 
   init(_ fields: inout Fields) {
-    if let provider: Provider = fields.required("provider") { settings = provider.settings }
+    if let provider: Provider = fields.required("provider") { (settings, backends) = (provider.settings, provider.backends) }
     settings.clientID = fields.string("clientID") ?? ""
     clientID = fields.object("clientIDRef")
     if settings.clientID.isEmpty == (clientID == nil) {
@@ -263,8 +292,7 @@ extension Fields {
   /// In lower case.
   fileprivate mutating func identityHeader(_ name: String) -> String? {
     guard let header = string(name)?.lowercased() else { return nil }
-    let reserved: [String] = ["host", "cookie", "connection", "content-length", "transfer-encoding", "upgrade", "te", "expect"]
-    if !NameForm.isFieldName(header) || reserved.contains(header) || header.hasPrefix("x-mesh-") {
+    if !LoginPolicy.canNameClient(header) {
       error(name, "'\(header.prefix(80))' is not a header that can name a client", hint: "for example x-user")
     }
     return header

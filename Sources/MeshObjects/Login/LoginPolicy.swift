@@ -8,6 +8,9 @@ public struct LoginPolicy: Hashable, Sendable {
   /// The issuers besides the provider whose tokens pass with `passThroughAuthHeader`, with commas between them.
   static let issuersAnnotation: String = "mesh-node.io/token-issuers"
 
+  /// `HEADER=CLAIM`, with commas between them: what the application is told about a user of `oidc`.
+  static let claimHeadersAnnotation: String = "mesh-node.io/claim-headers"
+
   /// An object of the policy's own namespace.
   struct Target: Hashable, Sendable {
     var kind: ObjectKind = .kubernetesGateway
@@ -28,6 +31,8 @@ public struct LoginPolicy: Hashable, Sendable {
     var settings: OpenIDLogin = OpenIDLogin()
     var clientID: SecretName?
     var clientSecret: SecretName?
+    /// Their BackendTLSPolicies have the CAs of the provider.
+    var backends: [GatewayAPI.ObjectReference] = []
   }
 
   struct Passwords: Hashable, Sendable {

@@ -32,12 +32,17 @@ package enum PolicyRules {
         report.error(path, "dry run is supported only with ALLOW and DENY")
       }
     }
-    for (index, rule) in policy.rules.enumerated() { check(rule, of: policy, at: rules[index], into: &report) }
+    // The Gateway of an exposed host has no TCP listener.
+    let mayMeetTCP = meta.labels[Exposure.label.key] != Exposure.label.value
+    for (index, rule) in policy.rules.enumerated() {
+      check(rule, of: policy, mayMeetTCP: mayMeetTCP, at: rules[index], into: &report)
+    }
     if !report.isStored { UnmatchableValues.check(policy, namespace: meta.namespace, into: &report) }
   }
 
   private static func check(
-    _ rule: AuthorizationPolicy.Rule, of policy: AuthorizationPolicy, at path: FieldPath, into report: inout Report
+    _ rule: AuthorizationPolicy.Rule, of policy: AuthorizationPolicy, mayMeetTCP: Bool, at path: FieldPath,
+    into report: inout Report
   ) {
     if policy.action == .custom {
       for (index, source) in rule.from.enumerated() {
@@ -64,7 +69,7 @@ package enum PolicyRules {
       || rule.to.contains { !$0.hosts.isEmpty || !$0.methods.isEmpty || !$0.paths.isEmpty }
       || rule.when.contains { $0.key.hasPrefix("request.") }
     let hasPort = rule.to.contains { !$0.ports.isEmpty } || rule.when.contains { $0.key == "destination.port" }
-    if policy.action == .deny && hasHTTP && !hasPort {
+    if policy.action == .deny && hasHTTP && !hasPort && mayMeetTCP {
       report.warning(
         path, "configured HTTP attributes do not exist on TCP ports, where they are left out: all TCP traffic is denied",
         hint: "name the ports that the rule is for")

@@ -11,6 +11,14 @@ extension YAMLNode {
     return YAMLNode(.mapping(entries), at: position)
   }
 
+  /// Sets a value below mappings, which it makes where they lack, and removes where they become empty.
+  func putting(_ new: YAMLNode?, at path: ArraySlice<String>) -> YAMLNode {
+    guard let key = path.first else { return self }
+    let inner: YAMLNode? = path.count == 1 ? new : (self[key] ?? .map([])).putting(new, at: path.dropFirst())
+    let tree: DocumentTree = DocumentTree(inner)
+    return setting(key, to: tree.text == nil && tree.entries.isEmpty && tree.items.isEmpty ? nil : inner)
+  }
+
   /// Leaves the document as it is where the path ends early.
   func changing(_ path: ArraySlice<String>, by change: (YAMLNode) -> YAMLNode) -> YAMLNode {
     if case .sequence(let items) = value { return .list(items.map { $0.changing(path, by: change) }) }

@@ -19,7 +19,7 @@ extension NodeRuntime: NodeControl {
       workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, xds: xds,
       ownTraffic: ownTraffic, meshTraffic: meshTraffic,
       authority: parts.authority, secretFiles: parts.secretFiles, catchingUp: catchingUp, clock: parts.clock,
-      audit: parts.audit, state: adminState, control: self)
+      loop: loop, audit: parts.audit, state: adminState, control: self)
   }
 
   nonisolated var recentLog: String { log.latest }

@@ -32,7 +32,9 @@ extension Exchange {
       requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes,
       responseBytes: info.responseHeadBytes + info.responseBodyBytes,
       requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: grpc?.responseMessages.count ?? 0,
-      traceID: tracing.traceID, isCutShort: info.status == 0 ? !body.hasEnded && head.framing != .none : info.isStalled)
+      traceID: tracing.traceID,
+      cut: info.status != 0 ? info.isStalled ? .stalledResponse : nil : !body.hasEnded && head.framing != .none ? .request : nil
+    )
     if peers.sourceLocal != nil { worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) } }
     // The workload's side, where no other node counts it.
     if let target = inboundAdmission?.target ?? peers.inbound {

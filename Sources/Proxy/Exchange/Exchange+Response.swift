@@ -432,6 +432,7 @@ extension Exchange: UpstreamObserver {
     // A canary that hangs fails in no other way where callers have timeouts of their own.
     if phase == .connecting || phase == .sending { countForRelease(status: 0) }
     if phase == .responding { noteLeavingResponse() }
+    if timers.isWaitingForEndpoint { info.flags.insert(.noHealthyUpstream) }
     dropUpstream()
     if phase != .tunnel {
       info.flags.insert(.downstreamConnectionTermination)
@@ -439,12 +440,5 @@ extension Exchange: UpstreamObserver {
       if phase != .responding { info.status = 0 }
     }
     finish()
-  }
-
-  func cancelTimers(keepingTotal: Bool) {
-    let total = timers.total
-    if keepingTotal { timers.total = .none }
-    cancelTimers()
-    if keepingTotal { timers.total = total }
   }
 }

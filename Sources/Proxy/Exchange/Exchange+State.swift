@@ -112,6 +112,8 @@ extension Exchange {
     var perTry = TimerToken.none
     var pause = TimerToken.none
     var afterPause = Pause.none
+
+    var isWaitingForEndpoint: Bool { pause != .none && afterPause == .endpoint }
     /// How long an answer may take, counted from the end of the request; nil: as long as it likes.
     var timeLimit: Duration?
     /// When that is over; known once the request has ended.

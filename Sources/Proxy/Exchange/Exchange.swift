@@ -146,13 +146,18 @@ final class Exchange {
   func cancelTimers() {
     if timers.total != .none { worker.loop.cancel(timers.total) }
     if timers.perTry != .none { worker.loop.cancel(timers.perTry) }
-    if timers.pause != .none {
-      worker.loop.cancel(timers.pause)
-      if timers.afterPause == .endpoint { routing.clusterState?.load.endPending() }
-    }
+    if timers.pause != .none { worker.loop.cancel(timers.pause) }
+    if timers.isWaitingForEndpoint { routing.clusterState?.load.endPending() }
     timers.total = .none
     timers.perTry = .none
     timers.pause = .none
+  }
+
+  func cancelTimers(keepingTotal: Bool) {
+    let total = timers.total
+    if keepingTotal { timers.total = .none }
+    cancelTimers()
+    if keepingTotal { timers.total = total }
   }
 
   func pause(_ duration: Duration, then: Pause) {

@@ -75,7 +75,7 @@ struct RequestTelemetry {
     var outcome = RequestOutcome(
       requestProtocol: finished.isGRPC ? .grpc : .http, responseCode: finished.status, grpcStatus: finished.grpcStatus,
       flags: finished.flags, security: security)
-    outcome.isCutShort = finished.isCutShort
+    outcome.cut = finished.cut
     metrics.record(
       counted, outcome, duration: finished.duration, requestBytes: finished.requestBytes, responseBytes: finished.responseBytes)
     if finished.isGRPC {
@@ -276,5 +276,5 @@ struct FinishedRequest {
   var responseMessages: UInt64
   /// Set for a sampled request.
   var traceID: TraceID? = nil
-  var isCutShort: Bool = false
+  var cut: RequestOutcome.Cut?
 }

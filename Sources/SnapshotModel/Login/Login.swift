@@ -29,7 +29,8 @@ public struct Login: Sendable, Hashable {
 
   /// The headers in which the gateway names the client to the application.
   public var identityHeaders: [String] {
-    [oidc?.idTokenHeader, passwords?.userHeader, apiKeys?.clientHeader].compactMap(\.self).filter { $0 != "authorization" }
+    let named: [String] = [oidc?.idTokenHeader, passwords?.userHeader, apiKeys?.clientHeader].compactMap(\.self)
+    return (named + (oidc?.claimHeaders.map(\.header) ?? [])).filter { $0 != "authorization" }
   }
 }
 
@@ -40,7 +41,18 @@ public struct OpenIDLogin: Sendable, Hashable {
     case unrestricted = "None"
   }
 
+  public struct ClaimHeader: Sendable, Hashable {
+    /// In lower case.
+    public let header: String
+    public let claim: String
+
+    public init(header: String, claim: String) { (self.header, self.claim) = (header, claim) }
+  }
+
   public var issuer: String = ""
+  /// By host, the CA certificates in PEM that verify it in place of the system's.
+  public var authorities: [String: [UInt8]] = [:]
+  public var claimHeaders: [ClaimHeader] = []
   /// These three replace what the provider's OpenID configuration says.
   public var authorizationEndpoint: HTTPURL?
   public var tokenEndpoint: HTTPURL?
@@ -73,6 +85,9 @@ public struct OpenIDLogin: Sendable, Hashable {
   public var unredirected: [FieldMatch] = []
 
   public init() {}
+
+  /// Whether the scopes ask for claims, which a provider may give only at its UserInfo endpoint.
+  public var asksForClaims: Bool { scopes.contains { $0 != "openid" && $0 != "offline_access" } }
 
   /// Whether a verified token with this `iss` replaces the login.
   public func passes(tokenOf other: String) -> Bool {

@@ -83,7 +83,7 @@ public enum CallOutcome: Hashable, Sendable {
 
 extension RequestOutcome {
   public var call: CallOutcome {
-    if isCutShort { return responseCode == 0 ? .succeeded : .failed(.stalled) }
+    if let cut { return cut == .request ? .succeeded : .failed(.stalled) }
     return CallOutcome(status: responseCode, grpcStatus: grpcStatus, flags: flags, isOpaque: requestProtocol == .tcp)
   }
 }

@@ -50,7 +50,7 @@ struct MetricSums {
     _ flow: Int, _ outcome: RequestOutcome, _ cells: ArraySlice<UInt64>, _ native: NativeHistograms?
   ) -> Int {
     var outcome = outcome
-    outcome.isCutShort = false
+    outcome.cut = nil
     let key = SeriesTable.Key(UInt32(flow), outcome)
     guard let known = table.value(for: key) else {
       table.insert(Int32(sums.count), for: key)

@@ -129,8 +129,15 @@ public struct RequestOutcome: Hashable, Sendable {
   public var grpcStatus: UInt8?
   public var flags: ResponseFlags
   public var security: ConnectionSecurity
-  /// The client left before it had sent the whole request, or, with a status, while the response stalled. No label shows this.
-  public var isCutShort: Bool = false
+  /// No label shows this.
+  public var cut: Cut?
+
+  /// When the client has left.
+  public enum Cut: UInt8, Sendable {
+    /// Before it had sent the whole request.
+    case request = 1
+    case stalledResponse = 2
+  }
 
   public init(
     requestProtocol: RequestProtocol, responseCode: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = [],

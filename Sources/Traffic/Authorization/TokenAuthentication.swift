@@ -173,7 +173,7 @@ extension JSONValue {
   /// A dot leads into an object, or else belongs to a name such as `https://shop.example/tenant` or `kubernetes.io`.
   ///
   /// - Parameter path: a claim's name, split at its dots.
-  fileprivate func claim(at path: ArraySlice<String>) -> JSONValue? {
+  func claim(at path: ArraySlice<String>) -> JSONValue? {
     if path.isEmpty { return self }
     var name = ""
     for index in path.indices {

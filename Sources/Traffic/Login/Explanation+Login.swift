@@ -41,7 +41,10 @@ extension Explanation {
     for index in rules.indices { rules[index].isDeciding = false }
     (split, policies, clusters) = ([], [], [])
     let owner = "of SecurityPolicy \(login.policy), which the gateway answers itself"
-    if login.oidc?.callbackPath != head.headers.text(head.path) {
+    let isLogout: Bool = login.oidc?.callbackPath != head.headers.text(head.path)
+    if isLogout, head.query.map({ head.headers.text($0) }) == LoginPage.endedQuery {
+      verdict = Verdict(kind: .directResponse, sentence: "the page after a logout \(owner)", status: 200, flags: "-")
+    } else if isLogout {
       verdict = Verdict(kind: .redirect, sentence: "the logout path \(owner)", status: 302, flags: "-")
     } else if head.formParameter("state") == nil {
       let sentence = "the callback \(owner); without the state of a login that it has begun, it refuses"

@@ -9,6 +9,8 @@ public enum LoginLimits {
   public static let returnBytesMax: Int = 1_200
   /// Of the ID token in the URL of a logout. Servers commonly refuse a request line above 8 KiB.
   public static let logoutHintBytesMax: Int = 7_500
+  /// Of a provider's `error_description`. Those of Entra ID have about 400, with the ids that its support asks for.
+  public static let descriptionBytesMax: Int = 500
   /// Of an `Authorization` header with a password. crypt takes 512 bytes, and SHA-crypt's time grows with them.
   public static let credentialBytesMax: Int = 1_024
   /// A right password is not hashed again for so long.

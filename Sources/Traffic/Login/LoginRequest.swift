@@ -70,6 +70,16 @@ extension RequestHead {
     let context: RequestContext = RequestContext(port: port ?? 0)
     guard method == .get, !wantsUpgrade, !oidc.unredirected.contains(where: { $0.matchesHeader(of: self, context, text.span) })
     else { return false }
+    return isNavigation
+  }
+
+  /// The path of this host from which a browser has sent a form.
+  public func referringPath(of origin: String) -> String? {
+    let referrer: String? = firstHeader("referer").map { String(decoding: $0, as: UTF8.self) }
+    return referrer.flatMap { $0.hasPrefix(origin + "/") ? String($0.dropFirst(origin.count)) : nil }
+  }
+
+  public var isNavigation: Bool {
     if let mode = firstHeader("sec-fetch-mode") { return mode.elementsEqual("navigate".utf8) }
     return firstHeader("accept").map { String(decoding: $0, as: UTF8.self).contains("text/html") } ?? false
   }

@@ -23,6 +23,7 @@ public struct LoginSession: Sendable, Hashable {
   /// These two are kept only where they are forwarded.
   public private(set) var accessToken: String = ""
   public private(set) var idToken: String = ""
+  public var userInfo: UserInfo? { didSet { if userInfo?.isEmpty == true { userInfo = nil } } }
 
   /// Without tokens: void until it takes some.
   public init(id: LoginID) { self.id = id }
@@ -49,8 +50,11 @@ public struct LoginSession: Sendable, Hashable {
   private static let unknownLifetime: UInt64 = 300
 
   public var claims: JSONValue? {
-    guard idToken.isEmpty else { return (try? JSONWebToken(parsing: Array(idToken.utf8)))?.claims }
-    return try? JSONValue(parsing: payload, limits: ProviderTokens.limits)
+    let ofToken: JSONValue? =
+      idToken.isEmpty
+      ? try? JSONValue(parsing: payload, limits: ProviderTokens.limits)
+      : (try? JSONWebToken(parsing: Array(idToken.utf8)))?.claims
+    return ofToken.map { userInfo?.added(to: $0) ?? $0 }
   }
 
   private static let format: UInt8 = 1
@@ -61,6 +65,7 @@ public struct LoginSession: Sendable, Hashable {
     for number in [id.high, id.low, expires, ends] { writer.uint64(number) }
     writer.lengthPrefixed(payload)
     for token in [refreshToken, accessToken, idToken] { writer.string(token) }
+    if let userInfo { writer.lengthPrefixed(userInfo.text) }
     return writer.bytes
   }
 
@@ -76,6 +81,9 @@ public struct LoginSession: Sendable, Hashable {
       accessToken = try reader.string(max: LoginLimits.sessionBytesMax)
       idToken = try reader.string(max: LoginLimits.sessionBytesMax)
     } catch { return nil }
+    if let text = try? reader.lengthPrefixed(max: LoginLimits.sessionBytesMax), !text.isEmpty {
+      userInfo = UserInfo(text: Array(text))
+    }
   }
 }
 

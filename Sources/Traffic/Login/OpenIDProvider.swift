@@ -10,10 +10,12 @@ public enum LoginFailure: Error, Sendable, Hashable {
   case unavailable(String)
   /// The policy does not fit the provider.
   case misconfigured(String)
+  /// The provider has failed at this request, and may do so for ever. Dex says so of every refusal of its own upstream.
+  case providerError(String)
 
   public var reason: String {
     switch self {
-    case .refused(let reason), .unavailable(let reason), .misconfigured(let reason): reason
+    case .refused(let reason), .unavailable(let reason), .misconfigured(let reason), .providerError(let reason): reason
     }
   }
 }
@@ -24,6 +26,9 @@ public struct OpenIDProvider: Sendable, Hashable {
   public let issuer: String
   public let tokenEndpoint: HTTPURL
   public let keys: HTTPURL
+  public let userInfoEndpoint: HTTPURL?
+  /// It signs ID tokens with the client's secret, and may have no keys.
+  public let signsWithSecret: Bool
   private let authorizationEndpoint: HTTPURL
   private let endSessionEndpoint: HTTPURL?
   /// It does not take the client's secret by basic authentication.
@@ -33,7 +38,7 @@ public struct OpenIDProvider: Sendable, Hashable {
     guard let document = try? JSONValue(parsing: bytes, limits: ProviderTokens.limits), let named = document["issuer"]?.string
     else { throw .unavailable("\(oidc.issuer) has no OpenID configuration; check provider.issuer") }
     guard [oidc.issuer, oidc.issuer + "/"].contains(named) || named + "/" == oidc.issuer else {
-      throw .misconfigured("the provider calls itself \(named.printableStart); write that as provider.issuer")
+      throw .misconfigured("the provider calls itself \(named.printableStart); \(Self.advice(forIssuer: named))")
     }
     func url(_ name: String) -> HTTPURL? {
       document[name]?.string.flatMap { try? HTTPURL(parsing: $0, onlySecure: oidc.issuer.lowercased().hasPrefix("https:")) }
@@ -46,8 +51,17 @@ public struct OpenIDProvider: Sendable, Hashable {
     }
     (issuer, authorizationEndpoint, tokenEndpoint, self.keys) = (named, authorization, token, keys)
     endSessionEndpoint = oidc.endSessionEndpoint ?? url("end_session_endpoint")
+    userInfoEndpoint = url("userinfo_endpoint")
+    signsWithSecret =
+      document["id_token_signing_alg_values_supported"]?.array?.contains { $0.string?.hasPrefix("HS") == true } ?? false
     let methods: [String] = document["token_endpoint_auth_methods_supported"]?.array?.compactMap(\.string) ?? []
     wantsSecretInBody = methods.contains("client_secret_post") && !methods.contains("client_secret_basic")
+  }
+
+  private static func advice(forIssuer named: String) -> String {
+    if named.contains("{tenantid}") { return "write your tenant's ID in provider.issuer, in place of common or organizations" }
+    guard named.contains(".b2clogin.com/"), !named.contains("/tfp/") else { return "write that as provider.issuer" }
+    return "in the user flow's token settings, choose the issuer claim with tfp, and write that as provider.issuer"
   }
 
   // MARK: Redirects
@@ -85,7 +99,8 @@ public struct OpenIDProvider: Sendable, Hashable {
       return (Array(Self.form(grant + [("client_id", oidc.clientID), ("client_secret", oidc.clientSecret)]).utf8), nil)
     }
     let pair: [UInt8] = Array("\(PercentEscape.encoded(oidc.clientID)):\(PercentEscape.encoded(oidc.clientSecret))".utf8)
-    return (Array(Self.form(grant + [("client_id", oidc.clientID)]).utf8), "Basic " + Base64.encode(pair))
+    // Okta refuses a request that names the client in both places.
+    return (Array(Self.form(grant).utf8), "Basic " + Base64.encode(pair))
   }
 
   /// What an ID token has to continue.
@@ -93,6 +108,16 @@ public struct OpenIDProvider: Sendable, Hashable {
     case nonce(String)
     /// After a refresh.
     case subject(String?)
+  }
+
+  /// By one of its keys, or by the client's secret where it has said so (OpenID Connect Core 1.0, 10.1).
+  public func hasSigned(_ token: JSONWebToken, by keys: JSONWebKeySet?, for oidc: OpenIDLogin) -> Bool {
+    var signers: JSONWebKeySet? = keys
+    if signsWithSecret, token.algorithm.rawValue.hasPrefix("HS") {
+      let key: JSONValue = .object(["kty": .string("oct"), "k": .string(Base64.encode(Array(oidc.clientSecret.utf8), .url))])
+      signers = try? JSONWebKeySet(parsing: JSONValue.object(["keys": .array([key])]).text, allowsSecrets: true)
+    }
+    return signers.flatMap { try? token.checkSignature(by: $0) } != nil
   }
 
   /// Checks all of an ID token but its signature (OpenID Connect Core 1.0, 3.1.3.7 and 12.2).
@@ -111,44 +136,5 @@ public struct OpenIDProvider: Sendable, Hashable {
       guard token.claims["nonce"]?.string == nonce else { throw .refused("the ID token has another nonce") }
     case .subject(let subject): guard token.subject == subject else { throw .refused("the ID token names another user") }
     }
-  }
-}
-
-/// The answer of a token endpoint (RFC 6749 5.1 and 5.2).
-public struct ProviderTokens: Sendable, Hashable {
-  public let accessToken: String
-  public let refreshToken: String?
-  public let idToken: String?
-  public let seconds: UInt64?
-
-  static let limits: JSONValue.Limits = JSONValue.Limits(bytes: LoginLimits.sessionBytesMax, depth: 16, values: 8_192)
-
-  public init(status: Int, body: [UInt8]) throws(LoginFailure) {
-    let document: JSONValue? = try? JSONValue(parsing: body, limits: Self.limits)
-    let error: String? = document?["error"]?.string
-    let words: String = "the provider answers \(status)\(error.map { " " + $0.printableStart } ?? "")"
-    guard status == 200, error == nil else {
-      if ["invalid_client", "unauthorized_client"].contains(error) || status == 401 && error != "invalid_grant" {
-        throw .misconfigured("\(words); check clientID and clientSecret")
-      }
-      // Some providers refuse a grant without a body, or with an error of their own.
-      let isPassing: Bool = ["temporarily_unavailable", "server_error"].contains(error)
-      throw error == "invalid_grant" || [400, 403].contains(status) && !isPassing ? .refused(words) : .unavailable(words)
-    }
-    func token(_ name: String) -> String? {
-      document?[name]?.string.flatMap { !$0.isEmpty && $0.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7F } ? $0 : nil }
-    }
-    guard let access = token("access_token") else { throw .unavailable("the provider's answer has no access_token") }
-    (accessToken, refreshToken, idToken) = (access, token("refresh_token"), token("id_token"))
-    // Microsoft has sent the number as a string.
-    let written: UInt64? = document?["expires_in"]?.unsigned ?? document?["expires_in"]?.string.flatMap { UInt64($0) }
-    seconds = written.flatMap { $0 == 0 ? nil : min($0, UInt64(UInt32.max)) }
-  }
-}
-
-extension String {
-  /// Of another party's text, for a message.
-  public var printableStart: String {
-    String(decoding: utf8.prefix(120).map { $0 >= 0x20 && $0 < 0x7F ? $0 : 0x3F }, as: UTF8.self)
   }
 }

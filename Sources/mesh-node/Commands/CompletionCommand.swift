@@ -4,7 +4,7 @@ extension Command {
     summary: "print the completion script for a shell",
     discussion: """
       The script completes commands, options and kinds. If a node runs on this host, it also completes the names of nodes,
-      services, workloads, namespaces and objects. The Debian package installs all three scripts. Without the package, add one
+      services, workloads, namespaces and objects. The package installs all three scripts. Without the package, add one
       of these lines to your shell's start-up file.
       """,
     examples: [

@@ -68,7 +68,7 @@ extension Command {
       directories. Write - to read the backup from standard input.
 
       The configuration, its history and the addresses of services are restored. The nodes create new authorities, gossip keys
-      and roles, and old tokens no longer work. With the Debian package, use mesh-node bootstrap --restore FILE instead.
+      and roles, and old tokens no longer work. With the package, use mesh-node bootstrap --restore FILE instead.
       """,
     examples: ["mesh-node restore mesh.backup"],
     options: [.value("former-secret", "FILE", "the old cluster's join secret, if the new cluster has a different one")]

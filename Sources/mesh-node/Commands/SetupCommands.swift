@@ -5,7 +5,7 @@ import Networking
 import Nodes
 import Primitives
 
-/// Making a host with the Debian package a node.
+/// Making a host with the package a node.
 extension Command {
   private static let nodeOptions: [CommandOption] = [
     .value("listen", "ADDRESS", "the local address to listen on, if NAT translates --address"),
@@ -19,7 +19,7 @@ extension Command {
     "bootstrap", .run, scope: .node, mainOptions: "--address ADDRESS", operands: "CLUSTER",
     summary: "create a new cluster with this host as its first node",
     discussion: """
-      Writes /etc/mesh/cluster.json and a join secret, and starts mesh-node.service. It needs the Debian package and root. The
+      Writes /etc/mesh/cluster.json and a join secret, and starts mesh-node.service. It needs the package and root. The
       node takes the name of the host unless you give --node. Add further hosts with mesh-node token create and mesh-node
       join.
 
@@ -85,7 +85,7 @@ extension Command {
   static let join = Command(
     "join", .run, scope: .node, operands: "TOKEN", summary: "add this host to a cluster, using a join token",
     discussion: """
-      Writes /etc/mesh/cluster.json, starts mesh-node.service and waits until the node is a member. It needs the Debian
+      Writes /etc/mesh/cluster.json, starts mesh-node.service and waits until the node is a member. It needs the
       package and root. The node takes the name of the host unless you give --node.
 
       TOKEN is the output of mesh-node token create on a member. Write @FILE to read it from a file, or - to read it from

@@ -7,33 +7,37 @@ extension Command {
     "expose", .traffic, scope: .cluster, operands: "SERVICE HOST ...",
     summary: "serve a service over HTTPS with an ACME certificate",
     discussion: """
-      For each host, it writes a Certificate, a Gateway, a route and a redirect from HTTP. It prints them and waits for the
-      certificates. The hosts' DNS records must point to the gateways.
+      For each host, it writes a Certificate, a Gateway, a route, a redirect from HTTP and the policies of its options. It prints
+      them, waits for the certificates, and tries a request through each gateway. The hosts' DNS records must point to the
+      gateways. In place of a service, you can give ADDRESS:PORT or the host of a ServiceEntry.
 
       The first time, choose the certificate authority with --acme, which also accepts its terms of service. Later runs use
       the cluster's issuer. After a failure, run the command again to retry at once.
 
-      A later run keeps your edits of the objects. It changes nothing if the host would lose a policy or an edit.
+      A later run keeps the options that it does not name, and your edits of the objects. A list of users, groups or
+      addresses replaces the former one. The command changes nothing if the host would lose a policy or an edit.
       """,
     examples: [
       "mesh-node expose web shop.example --acme letsencrypt --email you@example.com",
-      "mesh-node expose web www.shop.example",
-      "mesh-node expose web shop.example --dry-run | mesh-node delete -f -",
+      "mesh-node expose web shop.example --redirect-from www.shop.example --hsts",
+      "mesh-node expose 127.0.0.1:8000 wiki.example --allow-from 192.0.2.0/24",
+      "mesh-node expose --list", "mesh-node expose --remove shop.example",
     ],
     options: [
-      .value("acme", "URL", "write a ClusterIssuer for this ACME directory, or for letsencrypt or letsencrypt-staging"),
-      .value("email", "ADDRESS", "with --acme: the account's contact"),
-      .value("acme-ca", "FILE", "with --acme: the CA certificates that verify a private authority's server"),
-      .value("issuer", "NAME", "an existing Issuer or ClusterIssuer (default: the only one)"),
+      .flag("list", "list the exposed hosts"), .flag("remove", "remove these hosts, or only their --path; give no service"),
       .value("port", "PORT", "the port of the service (default: its only one)"),
-      .value("http-port", "PORT", "the gateway's port for HTTP (default: 80)"),
-      .value("https-port", "PORT", "the gateway's port for HTTPS (default: 443)"),
-      .value("address", "IP", "an address that the Gateway asks for; repeatable"),
+      .value("http-port", "PORT", "the gateway's port for HTTP (default: the host's present one, or 80)"),
+      .value("https-port", "PORT", "the gateway's port for HTTPS (default: the host's present one, or 443)"),
+      .value("address", "IP", "an address for the Gateway (default: a moving one that a new host's name has); repeatable"),
       .flag("dry-run", "only print the objects"),
       .flag("no-wait", "write the objects, and neither wait for the certificates nor retry a failed order"),
       .value("timeout", "TIME", "stop waiting after this time (default: 3m); the order continues"), namespaceOption,
-    ]
-  ) { arguments in try await ExposeCommand(arguments).run() }
+    ] + CertificateOrders.options + HostOptions.commandOptions
+  ) { arguments in
+    if arguments.flag("list") || arguments.operands == ["list"] { return try ExposedHostsCommand(arguments: arguments).list() }
+    if arguments.flag("remove") { return try await ExposedHostsCommand(arguments: arguments).remove() }
+    return try await ExposeCommand(arguments).run()
+  }
 }
 
 private struct ExposeCommand {
@@ -42,103 +46,154 @@ private struct ExposeCommand {
     var warnings: [String]
     var report: ApplyReport?
     var certificates: [CertificateReport] = []
+    var checks: [ExposureCheck.Verdict] = []
   }
-
-  /// What the arguments ask for.
-  private struct Wanted {
-    let exposure: Exposure
-    /// The document of a new ClusterIssuer.
-    let issuer: String?
-    /// By host, the time of the next order after a failed one.
-    let attempts: [String: Int64]
-  }
-
-  private static let directories: [String: String] = [
-    "letsencrypt": "https://acme-v02.api.letsencrypt.org/directory",
-    "letsencrypt-staging": "https://acme-staging-v02.api.letsencrypt.org/directory",
-  ]
-  private static let pollInterval: Duration = .milliseconds(200)
 
   private let arguments: Arguments
   private let format: OutputFormat
   private let client: AdminClient
-  private let service: String
+  private let orders: CertificateOrders
+  /// With the names that redirect.
   private let hosts: [String]
-  private let ports: (plain: UInt16, secure: UInt16)
-  private let isIstio: Bool
-  private var namespace: String { arguments.value("namespace") ?? "default" }
-  private var certificateNamespace: String { Exposure.certificateNamespace(for: namespace, isIstio: isIstio) }
+  private let exposure: Exposure
+  private let variants: [String: Exposure]
+  private let targetExists: Bool
+  /// The document of a new ClusterIssuer.
+  private let issuer: String?
+  private let attempts: [String: Int64]
+  private var namespace: String { exposure.namespace }
 
   init(_ arguments: Arguments) throws {
     guard arguments.operands.count >= 2, let service = arguments.operands.first else {
       throw UsageError("specify a service and its host: mesh-node expose web shop.example")
     }
-    hosts = Set(try arguments.operands.dropFirst().map { try Self.host($0) }).sorted()
-    for option in ["email", "acme-ca"] where arguments.value(option) != nil && arguments.value("acme") == nil {
-      throw UsageError("--\(option) goes with --acme")
+    let served = Set(try arguments.operands.dropFirst().map { try ExposeOperands.host($0) }).sorted()
+    let second = Set(try arguments.allValues("redirect-from").map { try ExposeOperands.host($0) }).sorted()
+    guard second.isEmpty || served.count == 1 && !second.contains(served[0]) && !served[0].hasPrefix("*") else {
+      throw UsageError("--redirect-from needs one other host to redirect to, and no wildcard")
     }
-    if arguments.value("acme") != nil, arguments.value("issuer") != nil { throw UsageError("give either --acme or --issuer") }
-    (self.arguments, self.service, format) = (arguments, service, try arguments.format)
-    ports = (try Self.port("http-port", arguments) ?? 80, try Self.port("https-port", arguments) ?? 443)
+    try CertificateOrders.validate(arguments)
+    let (options, path, namespace) = (
+      try HostOptions(arguments), try ExposeOperands.path(arguments), arguments.value("namespace") ?? "default"
+    )
+    let written = (
+      plain: try ExposeOperands.port("http-port", arguments), secure: try ExposeOperands.port("https-port", arguments)
+    )
+    (self.arguments, format, hosts, client) = (arguments, try arguments.format, served + second, try AdminClient(arguments))
+
+    let objects = try ExposureState(asking: client).objects
+    let present = ExposedHost.all(among: objects).filter { $0.namespace == namespace && (served + second).contains($0.host) }
+    let ports = (
+      plain: try written.plain ?? Self.common(present.compactMap(\.httpPort)) ?? 80,
+      secure: try written.secure ?? Self.common(present.compactMap(\.httpsPort)) ?? 443
+    )
     guard ports.plain != ports.secure else { throw UsageError("--http-port and --https-port have to differ") }
-    client = try AdminClient(arguments)
-    let others =
-      try client.objects("kind=gw&form=yaml&consistent=true") + client.objects("kind=ingress&form=yaml").filter(\.enforced)
-    let objects = others.flatMap { ChangeSet([ConfigSource(name: $0.name, text: $0.yaml)]).objects }
-    isIstio = Exposure.isIstio(at: [ports.plain, ports.secure], among: objects)
+    let ingresses = try client.objects("kind=ingress&form=yaml").filter(\.enforced).flatMap {
+      ChangeSet([ConfigSource(name: $0.name, text: $0.yaml)]).objects
+    }
+    let isIstio = Exposure.isIstio(at: [ports.plain, ports.secure], among: objects + ingresses)
     if isIstio, arguments.value("address") != nil {
       throw CommandFailure(
         "--address needs the Gateway API, and Istio's Gateways or Ingresses have these ports: choose other ports")
     }
+    orders = CertificateOrders(
+      arguments: arguments, client: client, namespace: Exposure.certificateNamespace(for: namespace, isIstio: isIstio),
+      names: hosts.map(Exposure.name))
+    let (new, target) = (try orders.newIssuer(), try ExposeOperands.target(service, in: namespace, arguments, client))
+    let issuerKey = try new?.key ?? orders.issuer(movingFrom: Exposure.certificateNamespace(for: namespace, isIstio: !isIstio))
+    var exposure = Exposure(namespace: namespace, service: target.name, port: target.port, issuer: issuerKey)
+    (exposure.plainPort, exposure.securePort) = ports
+    (exposure.kind, exposure.path, exposure.options, exposure.isIstio) = (target.kind, path, options, isIstio)
+    exposure.addresses = arguments.allValues("address")
+    var variants: [String: Exposure] = [:]
+    for host in hosts {
+      var own = exposure
+      if own.addresses.isEmpty, !isIstio, !present.contains(where: { $0.host == host }) {
+        own.addresses = ExposedHost.moving(ExposureCheck.addresses(of: host), among: objects)
+      }
+      if second.contains(host) {
+        (own.service, own.kind, own.path, own.options) = (served[0], .redirect, nil, HostOptions())
+        own.options.hsts = options.hsts
+      }
+      variants[host] = own
+    }
+    (self.exposure, self.variants, targetExists, issuer) = (exposure, variants, target.exists, new?.document)
+    attempts = arguments.flag("no-wait") ? [:] : try orders.attempts()
+  }
+
+  private static func common(_ ports: [UInt16]) throws(CommandFailure) -> UInt16? {
+    guard Set(ports).count <= 1 else { throw CommandFailure("these hosts have different ports; run expose for each by itself") }
+    return ports.first
   }
 
   func run() async throws -> ExitStatus {
     let deadline = ContinuousClock.now + (try arguments.duration("timeout", default: .seconds(180)))
-    let wanted = try self.wanted()
-    let first = try plan(wanted)
+    let first = try plan()
     var answer = Answer(objects: first.text, warnings: first.remarks)
     if format == .table { Terminal.line(answer.objects) }
     if arguments.flag("dry-run") { answer.warnings += first.refusals }
-    for warning in answer.warnings { Terminal.errorLine(Terminal.clean("warning: \(warning)")) }
+    answer.warnings.forEach(warn)
     guard !arguments.flag("dry-run") else {
       try show(answer, as: format) { _ in [] }
       return .done
     }
-    var report = try await write(wanted, orElse: "nothing was changed")
-    if format == .table { for line in reportLines(report, dryRun: false, waited: true) { Terminal.line(line) } }
-    guard !arguments.flag("no-wait") else {
-      answer.report = report
-      try show(answer, as: format) { _ in [] }
-      return .done
-    }
-    (answer.report, answer.certificates) = (report, try await awaitCertificates(until: deadline))
-    let isIssued = answer.certificates.allSatisfy(\.ready)
-    if isIssued {
-      // The order may have taken minutes, in which guards may have been added. So each step plans again.
-      let outcome = "the configuration changed while expose waited, and the objects stay as they are now"
-      if !first.obsolete.isEmpty { try await deleteObsolete(wanted, orElse: outcome) }
-      // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
-      report = try await write(wanted, orElse: outcome)
-    }
-    let port = ports.secure == 443 ? "" : ":\(ports.secure)"
+    answer.report = try await write(orElse: "nothing was changed")
+    if let report = answer.report { tell(report) }
+    if !first.dropped.isEmpty { try await delete(orElse: Self.interrupted) { $0.dropped } }
+    let failures = arguments.flag("no-wait") ? [] : try await finish(first, &answer, until: deadline)
     try show(answer, as: format) { answer in
-      answer.certificates.filter { $0.ready && report.lagging.isEmpty }.map {
-        "https://\($0.names.joined())\(port) leads to \(service)"
-      }
+      zip(hosts, answer.checks).map { host, check in
+        let own = variants[host] ?? exposure
+        let target = own.kind == .address ? AddressForm.hostPort(own.service, own.port) : own.service
+        guard check.passed else { return check.failures.isEmpty ? "\(check.url) is set up, and no request was tried" : "" }
+        return "\(check.url) \(own.kind == .redirect ? "redirects" : "leads") to \(target)"
+      }.filter { !$0.isEmpty }
     }
-    guard isIssued else {
-      throw CommandFailure("the objects stay, and the cluster keeps trying; see: mesh-node certificates --acme")
-    }
-    guard report.lagging.isEmpty else { throw CommandFailure(report.shortfalls.joined(separator: "\n")) }
+    guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }
     return .done
+  }
+
+  /// Waits for the certificates, and tries each host. Returns what is wrong.
+  private func finish(_ first: ExposurePlan, _ answer: inout Answer, until deadline: ContinuousClock.Instant) async throws
+    -> [String]
+  {
+    let checks = hosts.map { ExposureCheck(client: client, host: $0, exposure: variants[$0] ?? exposure) }
+    let again = "the objects stay; run expose again when that is mended"
+    if let closed = checks.lazy.map({ $0.closedPorts() }).first(where: { !$0.isEmpty }) { return closed + [again] }
+    answer.certificates = try await orders.wait(until: deadline)
+    guard answer.certificates.allSatisfy(\.ready) else {
+      return ["the objects stay, and the cluster keeps trying; see: mesh-node certificates --acme"]
+    }
+    // The order may have taken minutes, in which guards may have been added. So each step plans again.
+    if !first.obsolete.isEmpty { try await delete(orElse: Self.interrupted) { $0.obsolete.map(\.key) } }
+    // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
+    let report = try await write(orElse: Self.interrupted)
+    guard report.lagging.isEmpty else { return report.shortfalls }
+    guard targetExists else {
+      warn("there is no service \(exposure.service) in \(namespace) yet, so its hosts answer with an error until it starts")
+      return []
+    }
+    let objects = try ExposureState(asking: client).objects
+    for check in checks { answer.checks.append(try await check.verdict(among: objects)) }
+    answer.checks.flatMap(\.warnings).forEach(warn)
+    let failures = answer.checks.flatMap { check in check.failures.map { "\(check.url) does not work: \($0)" } }
+    return failures.isEmpty ? [] : failures + [again]
+  }
+
+  private func warn(_ text: String) { Terminal.errorLine(Terminal.clean("warning: \(text)")) }
+
+  private func tell(_ report: ApplyReport) {
+    if format == .table { for line in reportLines(report, dryRun: false, waited: true) { Terminal.line(line) } }
   }
 
   // MARK: Changes
 
-  private func plan(_ wanted: Wanted) throws -> ExposurePlan {
+  private static let interrupted: String = "the configuration changed while expose waited, and the objects stay as they are now"
+
+  private func plan() throws -> ExposurePlan {
     let state = try ExposureState(asking: client)
     let plan = ExposurePlan(
-      wanted.exposure, hosts: hosts, issuer: wanted.issuer, retrying: wanted.attempts, among: state.objects,
+      exposure, hosts: hosts, variants: variants, issuer: issuer, retrying: attempts, among: state.objects,
       dedicated: state.dedicated)
     if let key = plan.written.map(\.key).first(where: state.unreadable.contains) {
       throw CommandFailure("\(key) exists, and this version cannot read it; correct or delete it first")
@@ -147,19 +202,20 @@ private struct ExposeCommand {
   }
 
   /// - Parameter outcome: what a refusal says about the state of the cluster.
-  private func acceptedPlan(_ wanted: Wanted, orElse outcome: String) throws -> ExposurePlan {
-    let plan = try self.plan(wanted)
+  private func acceptedPlan(orElse outcome: String) throws -> ExposurePlan {
+    let plan = try self.plan()
     if plan.refusals.isEmpty { return plan }
     let advice = "\(outcome); to decide for yourself, edit what --dry-run prints and apply that"
     throw CommandFailure((plan.refusals + [advice]).joined(separator: "\n"))
   }
 
-  private func write(_ wanted: Wanted, orElse outcome: String) async throws -> ApplyReport {
+  private func write(orElse outcome: String) async throws -> ApplyReport {
     try await client.atOneRevision { revision in
-      let plan = try acceptedPlan(wanted, orElse: outcome)
+      let plan = try acceptedPlan(orElse: outcome)
       func apply(dryRun: Bool) throws -> ApplyReport {
         var request = ApplyRequest(
-          sources: [ConfigSource(name: "expose", text: plan.text)], dryRun: dryRun, wait: !dryRun, timeoutMilliseconds: 30_000,
+          sources: ([plan.text] + plan.secrets.map(\.document)).map { ConfigSource(name: "expose", text: $0) }, dryRun: dryRun,
+          wait: !dryRun, timeoutMilliseconds: 30_000,
           namespace: namespace)
         request.expectedRevision = revision
         return try client.call(AdminAPI.apply, request, timeout: .seconds(35))
@@ -175,147 +231,17 @@ private struct ExposeCommand {
     }
   }
 
-  private func deleteObsolete(_ wanted: Wanted, orElse outcome: String) async throws {
+  private func delete(orElse outcome: String, _ choose: (ExposurePlan) -> [ObjectKey]) async throws {
     try await client.atOneRevision { (revision: UInt64) throws -> Void in
-      let sources = try acceptedPlan(wanted, orElse: outcome).obsolete.map { ConfigSource(name: "expose", bytes: $0.canonical) }
-      if sources.isEmpty { return }
-      var request = DeleteRequest(
-        objects: [], sources: sources, namespace: namespace, ignoreNotFound: true, wait: false, timeoutMilliseconds: 30_000)
-      request.expectedRevision = revision
-      let report = try client.call(AdminAPI.delete, request, timeout: .seconds(35))
-      if format == .table { for line in reportLines(report, dryRun: false, waited: false) { Terminal.line(line) } }
-    }
-  }
-
-  // MARK: Arguments
-
-  /// In lower case, without the root's dot.
-  private static func host(_ written: String) throws(UsageError) -> String {
-    let host = (written.hasSuffix(".") ? String(written.dropLast()) : written).lowercased()
-    let sample = Exposure(
-      namespace: "default", service: "any", port: 80, issuer: ObjectKey(kind: .clusterIssuer, namespace: "", name: "any"))
-    // A listener's host name has stricter rules than a certificate's.
-    guard Exposure.isHost(host), !host.hasSuffix("."),
-      !ChangeSet(sample.documents(for: host).map { ConfigSource(name: "expose", text: $0) }).hasErrors
-    else {
-      throw UsageError("'\(written)' is not a host name: write it like shop.example, in ASCII and without scheme, port or path")
-    }
-    return host
-  }
-
-  private static func port(_ option: String, _ arguments: Arguments) throws(UsageError) -> UInt16? {
-    arguments.value(option) == nil ? nil : UInt16(try arguments.number(option, default: 0, in: 1...65_535))
-  }
-
-  // MARK: Objects
-
-  private func wanted() throws -> Wanted {
-    let new = try newIssuer()
-    var exposure = Exposure(namespace: namespace, service: service, port: try servicePort(), issuer: try new?.key ?? issuer())
-    (exposure.plainPort, exposure.securePort) = ports
-    exposure.isIstio = isIstio
-    exposure.addresses = arguments.allValues("address")
-    let failed = try reports().filter { !$0.ready && $0.failures > 0 && !arguments.flag("no-wait") }
-    var attempts: [String: Int64] = [:]
-    for report in failed { for name in report.names { attempts[name] = report.nextAttempt ?? 0 } }
-    return Wanted(exposure: exposure, issuer: new?.document, attempts: attempts)
-  }
-
-  private func servicePort() throws -> UInt16 {
-    let services = try client.call(AdminAPI.services).filter { $0.namespace == namespace }
-    let written = try Self.port("port", arguments)
-    guard let found = services.first(where: { $0.name == service }) else {
-      // With a port, the service may start later.
-      if let written { return written }
-      let near = Spelling.nearest(to: service, among: services.map(\.name)).map { "did you mean '\($0)'?" }
-      throw CommandFailure("there is no service '\(service)' in \(namespace); \(near ?? "start it first, or name its --port")")
-    }
-    let ports = Set(found.ports.compactMap { UInt16($0.prefix { $0 != "/" }) }).sorted()
-    guard let port = written ?? (ports.count == 1 ? ports.first : nil), ports.contains(port) else {
-      throw CommandFailure("choose a port of \(service) with --port: it has \(ports.map { "\($0)" }.joined(separator: ", "))")
-    }
-    return port
-  }
-
-  private func newIssuer() throws -> (key: ObjectKey, document: String)? {
-    guard let written = arguments.value("acme") else { return nil }
-    guard let server = try? HTTPURL(parsing: Self.directories[written] ?? written, onlySecure: true) else {
-      throw UsageError("--acme is an https URL, letsencrypt or letsencrypt-staging, not '\(written)'")
-    }
-    let authorities = try arguments.value("acme-ca").map { try ConfigSources.source($0, reading: $0).bytes }
-    let name = Self.directories[written] == nil ? "acme-\(Exposure.name(of: server.host.replacing(":", with: "-")))" : written
-    return (
-      ObjectKey(kind: .clusterIssuer, namespace: "", name: name),
-      Exposure.clusterIssuer(name, server: server, email: arguments.value("email"), authorities: authorities)
-    )
-  }
-
-  /// The one that is named, that the hosts have already, or the only one.
-  private func issuer() throws -> ObjectKey {
-    let all = try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
-      try client.objects("kind=\(kind.rawValue)&form=row&consistent=true")
-        .filter { $0.enforced && (kind == .clusterIssuer || $0.namespace == certificateNamespace) }
-        .map { ObjectKey(kind: kind, namespace: $0.namespace, name: $0.name) }
-    }
-    let known = all.map(\.name).joined(separator: ", ")
-    if let name = arguments.value("issuer") {
-      if let named = all.first(where: { $0.name == name }) { return named }
-      throw CommandFailure("there is no issuer '\(name)' of type acme\(all.isEmpty ? "" : "; there is \(known)")")
-    }
-    var had = Set(try reports().map(\.issuer))
-    if had.isEmpty {
-      had = Set(try reports(in: Exposure.certificateNamespace(for: namespace, isIstio: !isIstio)).map(\.issuer))
-      if let bound = had.first(where: { $0.kind == .issuer && $0.namespace != certificateNamespace }) {
-        throw CommandFailure(
-          "the certificate moves to \(certificateNamespace), where \(bound) does not order: name an --issuer")
-      }
-    }
-    let used = had.filter(all.contains)
-    if let only = used.count == 1 ? used.first : all.count == 1 ? all.first : nil { return only }
-    throw CommandFailure(
-      all.isEmpty
-        ? "name the certificate authority once, for example: --acme letsencrypt --email you@example.com"
-        : "choose an issuer with --issuer: \(known)")
-  }
-
-  // MARK: Waiting
-
-  private func reports(in place: String? = nil) throws -> [CertificateReport] {
-    let names = hosts.map(Exposure.name)
-    return try client.call(AdminAPI.orderedCertificates).filter {
-      $0.namespace == (place ?? certificateNamespace) && names.contains($0.name)
-    }
-  }
-
-  /// Until each is issued or has failed.
-  private func awaitCertificates(until deadline: ContinuousClock.Instant) async throws -> [CertificateReport] {
-    var shown: [String: String] = [:]
-    while true {
-      let reports = try reports()
-      for report in reports where shown.updateValue(report.summary, forKey: report.name) != report.summary {
-        Terminal.errorLine(Terminal.clean("\(report.names.joined()): \(report.summary)"))
-      }
-      let isSettled = reports.count == hosts.count && reports.allSatisfy { $0.ready || $0.problem != nil && $0.progress == nil }
-      if isSettled { return reports }
-      guard ContinuousClock.now < deadline else {
-        throw CommandFailure("no certificate yet; the order goes on, see: mesh-node certificates --acme")
-      }
-      try await Task.sleep(for: Self.pollInterval)
+      let keys = choose(try acceptedPlan(orElse: outcome))
+      if !keys.isEmpty { tell(try client.delete(keys, at: revision)) }
     }
   }
 }
 
 extension ExposurePlan {
-  fileprivate var text: String { written.map(\.document).joined(separator: "---\n") }
-}
-
-/// The table of `certificates --acme`.
-func orderedCertificateLines(_ reports: [CertificateReport]) -> [String] {
-  var table = Table("CERTIFICATE", "NAMESPACE", "NAMES", "READY", "EXPIRES", "RENEWAL", "STATE")
-  for report in reports {
-    table.row(
-      report.name, report.namespace, report.names.joined(separator: ","), report.ready ? "yes" : "no",
-      report.notAfter.map(CertificateReport.time) ?? "", report.renewalTime.map(CertificateReport.time) ?? "", report.summary)
+  fileprivate var text: String {
+    written.map(\.document).joined(separator: "---\n")
+      + secrets.map { "# The \($0.key) is written, too, and not printed.\n" }.joined()
   }
-  return table.isEmpty ? ["No certificates are ordered. Get one with: mesh-node expose SERVICE HOST"] : table.lines
 }

@@ -1,10 +1,11 @@
 import HTTPCodec
+import JOSE
 import MeshObjects
 import Primitives
 import SnapshotModel
-import Traffic
 
 @testable import Proxy
+@testable import Traffic
 
 /// Any bytes as the cookies, the credentials and the query of a request. What the client has made up opens nothing.
 func fuzzLoginRequest(_ bytes: [UInt8]) {
@@ -43,6 +44,13 @@ func fuzzLoginDocuments(_ bytes: [UInt8]) {
     var session = LoginSession(id: LoginID(high: 1, low: 2))
     session.take(tokens, nil, for: oidc, at: 1 << 40)
     promise(session.ends == 0, "only an ID token makes a session")
+  }
+  // {"alg":"RS256"} and {"sub":"a"}
+  if let token = try? JSONWebToken(parsing: Array("eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.AA".utf8)) {
+    for body in [bytes, Array(#"{"sub":"a","#.utf8) + bytes.dropFirst()] {
+      guard let claims = (try? UserInfo(parsing: body, beside: token))?.added(to: token.claims) else { continue }
+      promise(claims["sub"]?.string == "a" && claims["iss"] == nil, "UserInfo changes neither the user nor the issuer")
+    }
   }
   if let session = LoginSession(bytes: bytes) {
     _ = session.claims

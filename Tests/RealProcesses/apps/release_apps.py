@@ -14,6 +14,7 @@ import socket
 import socketserver
 import struct
 import sys
+import threading
 import time
 from concurrent import futures
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -46,6 +47,12 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
         def log_message(self, *_: object) -> None:
             pass
 
+    while manner == "crashing":
+        # As under a supervisor that restarts it. Few requests meet the end of a life.
+        with ThreadingHTTPServer((address, int(port)), Page) as server:
+            threading.Timer(4, server.shutdown).start()
+            server.serve_forever()
+        time.sleep(4)
     if kind == "http":
         ThreadingHTTPServer((address, int(port)), Page).serve_forever()
 

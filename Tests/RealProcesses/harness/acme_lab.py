@@ -13,20 +13,33 @@ import socket
 import ssl
 import subprocess
 import threading
+import urllib.parse
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from mesh import Mesh, eventually
+from mesh import eventually
+from paths import ROOT
+from replaceable import ReloadableMesh
 
 ZONE: str = "door.test"
 # Every name of the zone leads here, and from here to the living gateways by turns.
 FRONT: str = "127.0.0.80"
+# For programs that know the public suffixes.
+PUBLIC_ZONE: str = "door.example.com"
+# Of login providers.
+PROVIDER: str = "127.0.0.90"
 TSIG: str = base64.b64encode(b"the secret of the zone's updates").decode()
 BINDING: str = base64.urlsafe_b64encode(b"the key of the external account.").decode().rstrip("=")
 DIRECTORY: str = "https://127.0.0.1:14443/dir"
 Answer = tuple[int, list[tuple[str, str]], bytes]
+
+
+class Reply(NamedTuple):
+    status: int
+    headers: http.client.HTTPMessage
+    body: bytes
 
 
 def is_listening(address: str, port: int) -> bool:
@@ -83,6 +96,8 @@ class Witness(ThreadingHTTPServer):
         self.questions: list[str] = []
         self.before_answer: Callable[[str, dict[str, Any] | None], None] = lambda _step, _payload: None
         self.instead: Callable[[str, dict[str, Any] | None], Answer | None] = lambda _step, _payload: None
+        # Takes the step, the path, the request's payload and Pebble's answer.
+        self.changed: Callable[[str, str, dict[str, Any] | None, Answer], Answer] = lambda _step, _path, _payload, answer: answer
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def finish_request(self, request: Any, client_address: Any) -> None:
@@ -120,7 +135,7 @@ class Witness(ThreadingHTTPServer):
                     self.validations.append(json.loads(content)["type"])
                 self.seen.append((step, response.status, payload))
             self.before_answer(step, payload)
-        return response.status, response.getheaders(), content
+        return self.changed(step, path, payload, (response.status, response.getheaders(), content))
 
 
 class Passing(BaseHTTPRequestHandler):
@@ -143,11 +158,11 @@ class Passing(BaseHTTPRequestHandler):
     do_POST = do_HEAD = do_GET
 
 
-class Door(Mesh):
+class Door(ReloadableMesh):
     """Needs a network and mounts of its own: it takes ports 53, 80 and 443, and the host's resolver."""
 
-    def __init__(self, program: str) -> None:
-        super().__init__(program, nodes=3, gateways=("n1", "n2", "n3"), start_options=["--workers", "1"])
+    def __init__(self, program: str, nodes: int = 3) -> None:
+        super().__init__(program, nodes=nodes, gateways=("n1", "n2", "n3"), start_options=["--workers", "1"])
         hook = self.write("hook", f"""#!/bin/sh
 tee -a {self.directory}/hook.log | python3 -c 'import json, sys
 r = json.load(sys.stdin)
@@ -155,7 +170,8 @@ print("server 127.0.0.1", "key hmac-sha256:acme " + r["config"]["secret"], "zone
 print("add" if r["action"] == "Present" else "del", r["resolvedFQDN"], "10 TXT", json.dumps(r["key"]), "\\nsend")' | knsupdate
 """)
         os.chmod(hook, 0o755)
-        self.write("cluster.json", json.dumps({**json.loads(Path(self.cluster_file).read_text()), "dnsHooks": {"knot": hook}}))
+        settings = {"dnsHooks": {"knot": hook, "lexicon": f"{ROOT}/packaging/lexicon-hook"}, "keySetHosts": [PROVIDER, f"id.{ZONE}"]}
+        self.write("cluster.json", json.dumps({**json.loads(Path(self.cluster_file).read_text()), **settings}))
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
                         "-subj", "/CN=pebble", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "api.key", "-out", "api.crt"],
                        cwd=self.directory, check=True, capture_output=True)
@@ -177,18 +193,20 @@ print("add" if r["action"] == "Present" else "del", r["resolvedFQDN"], "10 TXT",
 
     def start(self) -> None:
         zone = self.write("zone", f"$ORIGIN {ZONE}.\n$TTL 10\n@ SOA ns admin 1 60 60 600 10\n@ NS ns\nns A 127.0.0.1\n@ A {FRONT}\n"
-                          f"* A {FRONT}\nnowhere A 127.0.0.81\nnever A 127.0.0.81\n_acme-challenge.alias CNAME delegated\n"
+                          f"* A {FRONT}\nid A {PROVIDER}\nnowhere A 127.0.0.81\nnever A 127.0.0.81\n_acme-challenge.alias CNAME delegated\n"
                           "*.mon CNAME lb.other.test.\n_acme-challenge.astray CNAME lb.other.test.\n")
+        public = self.write("public", f"$ORIGIN {PUBLIC_ZONE}.\n$TTL 10\n@ SOA ns admin 1 60 60 600 10\n@ NS ns\nns A 127.0.0.1\n")
         self.spawn("knot", ["knotd", "-c", self.write("knot.conf", f"""server:\n  listen: 127.0.0.1@53\n  rundir: {self.directory}
 database:\n  storage: {self.directory}
 key:\n  - id: acme\n    algorithm: hmac-sha256\n    secret: {TSIG}\n  - id: old\n    algorithm: hmac-md5\n    secret: {TSIG}
-acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain: {ZONE}\n    file: {zone}\n    acl: acme\n""")])
+acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain: {ZONE}\n    file: {zone}\n    acl: acme
+  - domain: {PUBLIC_ZONE}\n    file: {public}\n    acl: acme\n""")])
         subprocess.run(["mount", "--bind", self.write("resolv.conf", "nameserver 127.0.0.1\n"), "/etc/resolv.conf"], check=True)
         eventually(lambda: is_listening("127.0.0.1", 53), "Knot listens")
         self.start_pebble()
         super().start()
 
-    def start_pebble(self, life: int = 7_776_000, needs_binding: bool = False) -> None:
+    def start_pebble(self, life: int = 7_776_000, needs_binding: bool = False, refused_nonces: int = 30) -> None:
         """A new Pebble knows no account of the one before, and has another root."""
         if former := self.processes.get("pebble"):
             former.kill()
@@ -198,7 +216,7 @@ acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain:
                     "externalAccountMACKeys": {"door": BINDING}, "certificateValidityPeriod": life,
                     "profiles": {"default": {"description": "the only one", "validityPeriod": life}}}
         self.spawn("pebble", ["pebble", "-config", self.write("pebble.json", json.dumps({"pebble": settings})), "-dnsserver", "127.0.0.1:53"],
-                   env={"PATH": os.environ["PATH"], "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "30", "PEBBLE_AUTHZREUSE": "0",
+                   env={"PATH": os.environ["PATH"], "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": str(refused_nonces), "PEBBLE_AUTHZREUSE": "0",
                         "PEBBLE_ALTERNATE_ROOTS": "1"})
         eventually(lambda: is_listening("127.0.0.1", 14000) and is_listening("127.0.0.1", 14001), "Pebble listens", 60)
         self.clients = ssl.create_default_context(cadata=self.root(0))
@@ -240,6 +258,18 @@ acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain:
             shown = {self.shown(name, node) for node in self.addresses if self.processes[node].poll() is None}
             return shown.pop() if len(shown) == 1 and other_than not in shown else None
         return eventually(common, f"all gateways serve {name}", seconds)
+
+    def ask(self, url: str, method: str = "GET", headers: dict[str, str] | None = None, body: bytes | None = None, source: str = "127.0.0.1") -> Reply:
+        """At the gateway of n1, without the balancer."""
+        parts = urllib.parse.urlsplit(url)
+        address = self.addresses["n1"], parts.port or (443 if parts.scheme == "https" else 80)
+        with contextlib.closing(http.client.HTTPConnection(*address, timeout=30, source_address=(source, 0))) as client:
+            client.connect()
+            if parts.scheme == "https":
+                client.sock = self.clients.wrap_socket(client.sock, server_hostname=parts.hostname)
+            client.request(method, parts.path + (f"?{parts.query}" if parts.query else ""), body, {"host": parts.netloc, **(headers or {})})
+            response = client.getresponse()
+            return Reply(response.status, response.headers, response.read())
 
     def orderer(self, asking: str = "n1") -> str | None:
         roles = self.json("roles", node=asking)

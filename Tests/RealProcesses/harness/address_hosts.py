@@ -112,14 +112,21 @@ class LinkHosts(Hosts):
             ip("link", "set", f"port-{node}", "master", "bridge")
 
     @contextlib.contextmanager
-    def without_peers(self, node: str) -> Iterator[None]:
-        rules = "".join(f"{kind} {end} {LINK_PORT} drop;" for kind in ("tcp", "udp") for end in ("sport", "dport"))
+    def cut(self, node: str, rules: str) -> Iterator[None]:
         chains = "".join(f"chain {hook} {{ type filter hook {hook} priority 0; {rules} }};" for hook in ("input", "output"))
         assert self.on(node, "nft", f"table inet cut {{ {chains} }}") == ""
         try:
             yield
         finally:
             self.on(node, "nft", "delete table inet cut")
+
+    def without_peers(self, node: str) -> contextlib.AbstractContextManager[None]:
+        return self.cut(node, "".join(f"{kind} {end} {LINK_PORT} drop;" for kind in ("tcp", "udp") for end in ("sport", "dport")))
+
+    def without_inner_network(self, node: str) -> contextlib.AbstractContextManager[None]:
+        """No packet passes between this host's own addresses and another node's. Clients still reach it on the link."""
+        peers = [own for name, own in self.hosts.items() if name != node]
+        return self.cut(node, "".join(f"ip {end} {four} drop; ip6 {end} {six} drop;" for four, six in peers for end in ("saddr", "daddr")))
 
     def holders(self, address: str) -> list[str]:
         """The hosts on the link that have the address."""

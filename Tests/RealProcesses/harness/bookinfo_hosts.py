@@ -81,7 +81,7 @@ class Host(debian.DebianHost):
         done = self.run(f"mesh-node {command} -o json 2>/dev/null", check=False)
         return json.loads(done.stdout) if done.returncode == 0 else None
 
-    def page_fault(self) -> str | None:
+    def page_fault(self, last_part: str = "of 5 stars") -> str | None:
         """What is wrong with the product page at this host's gateway."""
         try:
             with contextlib.closing(http.client.HTTPConnection(self.address, GATEWAY_PORT, timeout=30)) as connection:
@@ -92,7 +92,7 @@ class Host(debian.DebianHost):
             return f"{self.name}: {error!r}"
         if response.status != 200:
             return f"{self.name}: {response.status} {page[:200]}"
-        return None if "unavailable" not in page and "of 5 stars" in page else f"{self.name}: a part of the page is missing"
+        return None if "unavailable" not in page and last_part in page else f"{self.name}: a part of the page is missing"
 
 
 class BookinfoHosts(contextlib.ExitStack):

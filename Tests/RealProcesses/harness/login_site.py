@@ -84,6 +84,10 @@ class Application(Quiet):
             return self.answer(101, "", [("connection", "upgrade"), ("upgrade", seen["upgrade"])])
         self.answer(200, json.dumps({"path": self.path, **seen}), json.loads(seen.get("x-answer-with", "{}")).items())
 
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers.get("content-length", 0)))
+        self.do_GET()
+
 
 class TokenRelay(ThreadingHTTPServer):
     """Stands before the provider's token endpoint: it counts, shortens lifetimes, and can play a provider that errs."""

@@ -74,14 +74,22 @@ def kubernetes_clients() -> None:
         kubernetes_tools.install()
 
 
+def conda_environment(name: str, *arguments: str) -> pathlib.Path:
+    """A folder with packages of conda-forge."""
+    place = ROOT / ".build/tools/conda" / name
+    record = place / "arguments"
+    if not record.exists() or record.read_text().split() != list(arguments):
+        skip_if(None if shutil.which("micromamba") else "this machine has no micromamba")
+        shutil.rmtree(place, ignore_errors=True)
+        with namespaces.machine_network():
+            subprocess.run([RETRY, "micromamba", "create", "-q", "-y", "-p", place, "-c", "conda-forge", *arguments], check=True)
+        record.write_text(" ".join(arguments))
+    return place
+
+
 def conda_programs(*names: str) -> pathlib.Path:
     """The folder with these programs of conda-forge."""
-    place = ROOT / ".build/tools/conda" / "-".join(names)
-    if not all((place / "bin" / name).exists() for name in names):
-        skip_if(None if shutil.which("micromamba") else "this machine has no micromamba")
-        with namespaces.machine_network():
-            subprocess.run([RETRY, "micromamba", "create", "-q", "-y", "-p", place, "-c", "conda-forge", *names], check=True)
-    return place / "bin"
+    return conda_environment("-".join(names), *names) / "bin"
 
 
 def earlier_program(source: str, present: str) -> str:

@@ -134,7 +134,7 @@ def test_expose(door):
     with contextlib.closing(http.client.HTTPConnection(host, timeout=30)) as client:
         client.request("GET", "/.well-known/acme-challenge/unknown")
         answer = client.getresponse()
-        assert (answer.status, answer.headers["location"]) == (301, f"https://{host}/.well-known/acme-challenge/unknown")
+        assert (answer.status, answer.headers["location"]) == (308, f"https://{host}/.well-known/acme-challenge/unknown")
     code, output = door.outcome("expose", "web", host, f"www.{ZONE}", node="n3")
     assert code == 0 and output.count("unchanged") == 4 and output.count("created\n") == 4, output
     assert door.served(f"www.{ZONE}") != door.served(host) == first

@@ -178,13 +178,13 @@ def test_expose_serves_it_at_the_moving_address_behind_a_login(door: Door) -> No
     first = door.hosts[0]
     first.copy(f"{door.folder}/api.crt", "/opt/api.crt")
     first.run("mesh-node apply --wait -f -", input=POOL)
-    said = first.run(f"mesh-node expose details {NAME} --address {ADDRESS} --acme https://{OUTSIDE}:14000/dir --acme-ca /opt/api.crt").stdout
+    said = first.run(f"mesh-node expose details {NAME} --acme https://{OUTSIDE}:14000/dir --acme-ca /opt/api.crt").stdout
     assert f"https://{NAME} leads to details" in said
     target = f"{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: {OBJECTS}}}"
     first.run("mesh-node apply --wait -f -", input=door.provider.objects("login", target))
     door.await_holder(standby=2)
     redirect = door.browser.open(PAGE.replace("https", "http"))
-    assert (redirect.status, redirect.location) == (301, PAGE)
+    assert (redirect.status, redirect.location) == (308, PAGE)
     eventually(lambda: door.browser.copy().open(PAGE).status == 302, "the page asks for a login", PATIENCE)
     assert door.browser.log_in(PAGE, door.provider, "ann").status == 200
     assert door.issued() == 1
@@ -219,3 +219,14 @@ def test_each_host_is_switched_off_in_turn(door: Door, timed: bool, capsys: pyte
     further = int((time.time() - first["renewalTime"]) // (first["renewalTime"] - first["notBefore"]))
     assert 2 <= door.issued() <= 2 + further
     assert max(silences.values()) < SILENCE_SECONDS_MAX or not timed
+
+
+def test_a_service_keeps_a_certificate_in_files_through_a_reboot(door: Door) -> None:
+    host = door.hosts[1]
+    said = host.run(f"mesh-node keep-certificate {NAME} --directory '/etc/mail tls' --run 'echo \"100%\" $PWD >>/var/lib/reloads' --install").stdout
+    assert "keeps the files up to date" in said
+    first = host.run("cat '/etc/mail tls/fullchain.pem'; sync").stdout
+    host.cut_power()
+    host.boot()
+    eventually(lambda: host.run("cat /var/lib/reloads").stdout.endswith("\n100% /\n"), "the command runs after the renewal", CERTIFICATE_SECONDS + PATIENCE)
+    assert host.run("cat '/etc/mail tls/fullchain.pem'").stdout != first

@@ -1,9 +1,11 @@
 """Three gateway hosts share an IPv4 and an IPv6 address. This ring judges who holds them; test_moving_address_figures.py judges how soon."""
 
+import json
 import pathlib
 import re
 import signal
 import sys
+import time
 
 import needs
 import pytest
@@ -20,6 +22,16 @@ step = pytest.mark.step
 
 def others(node):
     return [other for other in NODES if other != node]
+
+
+def give_addresses_to(node, hosts):
+    # After a drain, one node alone votes for a moment.
+    eventually(lambda: all(sorted(json.loads(hosts.said("status", "-o", "json", node=one))["consensus"]["voters"]) == list(NODES) for one in NODES),
+               "the three nodes vote", PATIENCE)
+    hosts.write(ADVERTISEMENT.replace("[n1, n2]", f"[{node}]"))
+    hosts.settle(node)
+    hosts.said("delete", "l2advertisement", "door", "-n", "metallb-system", node="n1")
+    assert set(hosts.settle(*NODES).values()) == {node}
 
 
 @pytest.fixture(scope="module")
@@ -130,13 +142,28 @@ def test_a_drain_hands_the_address_over(hosts):
 
 
 @step
-def test_a_holder_without_peers_keeps_the_address(hosts):
-    holder = hosts.settle(*NODES)[FIRST]
-    with Watch(hosts) as watch, hosts.without_peers(holder):
-        shows(lambda: hosts.holdings(others(holder)[0])[FIRST], f"{holder} answers for it")
-        assert hosts.holders(FIRST) == [holder]
+def test_a_holder_without_peers_keeps_the_address_while_it_has_an_endpoint(hosts):
+    give_addresses_to("n1", hosts)
+    with Watch(hosts) as watch, hosts.without_peers("n1"):
+        shows(lambda: hosts.holdings("n2")[FIRST], "n1 answers for it")
+        assert hosts.holders(FIRST) == ["n1"]
     assert not watch.doubled
-    assert hosts.settle(*NODES)[FIRST] == holder
+    assert hosts.settle(*NODES)[FIRST] == "n1"
+
+
+@step
+def test_a_holder_that_is_cut_off_from_its_endpoints_gives_way(hosts, timed):
+    give_addresses_to("n2", hosts)
+    with Watch(hosts) as watch, hosts.without_inner_network("n2"):
+        began = time.monotonic()
+        for address in ADDRESSES:
+            hosts.await_move(address, "n2")
+        seconds = time.monotonic() - began
+        print(f"\n| a cut of the holder's inner network | moved after {seconds:.1f} s |")
+        assert "hello from v1" in get(FIRST, 80, "/")[1]
+        heirs = hosts.settle("n1", "n3")
+    assert not watch.doubled and (seconds < 5 or not timed)
+    assert hosts.settle(*NODES) == heirs
 
 
 @step
@@ -211,11 +238,20 @@ def test_a_drain_without_a_quorum_hands_the_address_over(hosts):
 
 
 @step
-def test_the_last_node_takes_the_address_without_a_quorum(hosts):
-    last = others(hosts.settle(*NODES)[FIRST])[0]
+@pytest.mark.parametrize(("last", "has_endpoint"), [("n1", True), ("n2", False)])
+def test_the_last_node_takes_the_address_without_a_quorum(hosts, last, has_endpoint):
+    for node in NODES:
+        if not hosts.holdings(node):
+            hosts.start_node(node)
+    hosts.await_ready(*NODES)
+    give_addresses_to("n3", hosts)
     for node in others(last):
         hosts.send(node, signal.SIGKILL)
-    assert set(hosts.settle(last).values()) == {last}
+    if has_endpoint:
+        assert set(hosts.settle(last).values()) == {last}
+    else:
+        eventually(lambda: all(hosts.holders(address) == [last] and answers(address) for address in ADDRESSES), f"{last} has both", PATIENCE)
+        shows(lambda: hosts.holdings(last)[FIRST], "reaches no endpoint")
     assert "no quorum" in hosts.said("status", node=last)
 
 
@@ -245,6 +281,11 @@ def test_a_hook_moves_the_address_in_a_cloud(hosts):
     shows(lambda: [view.get("holder") and not view.get("problem") and len(view["standby"]) for view in hosts.holdings("n1").values()], "[2, 2]")
     before = hosts.holdings("n1")[FIRST]
     holder, claim = before["holder"], str(before["claim"])
+    # As a cloud's agent does.
+    for node, bits in zip([holder, *others(holder)], (24, 24, 32)):
+        assert hosts.on(node, "ip", "address", "add", f"{FIRST}/{bits}", "dev", "eth0") == ""
+    eventually(lambda: f"{FIRST}/32" not in hosts.on(holder, "ip", "address"), "the node leaves the address to the agent", PATIENCE)
+    assert hosts.holdings("n1")[FIRST] == before
     assert calls_of(holder).count(["acquire", claim]) == 1
     hosts.end(holder, signal.SIGTERM)
     assert calls_of(holder)[-1] == ["release", claim]

@@ -22,7 +22,7 @@ GOOD = {
     "faster": ("http", "sluggish", "good"), "mended": ("http", "flaky", "good"), "imperfect": ("http", "imperfect", "imperfect"),
     "found": ("http", "missing", "good"), "rpc": ("grpc", "good", "good"), "greeting": ("tcp", "good", "good"),
 }
-KINDS = {"slow": ("http", "good", "crawling")} | GOOD | {name: (kind, "good", manner) for name, (kind, manner, _) in BAD.items()}
+KINDS = {"slow": ("http", "good", "crawling"), "crashing": ("http", "good", "crashing")} | GOOD | {name: (kind, "good", manner) for name, (kind, manner, _) in BAD.items()}
 
 
 @pytest.fixture(scope="module")
@@ -50,6 +50,10 @@ def test_a_good_version_is_promoted(mesh, name):
     release = eventually(lambda: not (found := mesh.release(name))["isUnderWay"] and found, "a verdict", 900)
     assert release["phase"] == "Succeeded", release["message"]
     assert ("median latency" in release["message"]) == (name != "greeting")
+
+
+def test_a_version_that_crashes_between_requests_is_rolled_back(mesh):
+    assert "stopped" in mesh.outcome("crashing", 1)["message"]
 
 
 def test_a_slow_version_is_held(mesh):

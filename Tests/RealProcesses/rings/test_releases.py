@@ -198,6 +198,8 @@ def test_no_step_leads_to_a_side_without_capacity(mesh):
     mesh.processes["lonely-v1"].terminate()
     eventually(lambda: not mesh.release("lonely")["primary"]["healthyWorkloads"], "v1 has stopped", 60)
     assert "v1 has no healthy endpoint" in refusal(mesh, "rollout", "abort", "lonely")
+    assert "v1 has no healthy endpoint" in refusal(mesh, "rollout", "start", "lonely", "--to", "v3")
+    assert mesh.attempt("apply", "--strict", "-f", "-", stdin=json.dumps(service("lonely", "v3"))).returncode == 1
     mesh.command("rollout", "promote", "lonely")
     assert "v1 has no healthy endpoint" in refusal(mesh, "rollout", "undo", "lonely")
     mesh.command("rollout", "start", "few", "--to", "v2", "--min-workloads", "2")

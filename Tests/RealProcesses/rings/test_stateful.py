@@ -198,7 +198,14 @@ def test_a_restart_of_the_only_instance_fails_no_request(system):
         said = lines()
     assert [line for line in said if "failed" in line] == []
     assert max(collections.Counter(h2.text("cat /tmp/orders").split()).values()) == 1
-    h2.run("systemctl stop orders; mesh-node detach orders; mesh-node delete service orders")
+    h2.run("systemctl stop orders")
+
+    def named():
+        system.h1.run("mesh-node exec --service-account app -- curl -sm 1 http://orders:8000", check=False)
+        return [problem["code"] for problem in system.h1.json("mesh-node top -o json")["problems"] if "orders" in str(problem)]
+
+    eventually(lambda: "no_endpoint" in named(), "top says that calls which were given up had no endpoint", 120)
+    h2.run("mesh-node detach orders; mesh-node delete service orders")
 
 
 def test_the_port_of_a_stopped_unit_stays_guarded(system, timed):

@@ -74,7 +74,7 @@ struct ServicePanel {
     async let receivedRequests = node.meshTraffic.received(by: Self.workloads(at: places))
     let service = overview.graph.services[index]
     let snapshot = node.proxy.snapshot
-    let known = snapshot?.firstService { "\($0.namespace)/\($0.name)" == id }.flatMap { snapshot?.services[$0] }
+    let known = snapshot?.service(withID: id).flatMap { snapshot?.services[$0] }
     let sums = await histories
     // Nobody calls a gateway from within.
     let numbers = service.callers.isEmpty ? sums[1] : sums[0]

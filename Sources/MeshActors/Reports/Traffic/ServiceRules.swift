@@ -25,7 +25,7 @@ public struct ServiceRule: Hashable, Sendable, Codable {
 extension MeshSnapshot {
   /// The rules for calls from the mesh to a service, the first that matches first; nil where no workload of this node calls it.
   func rules(of id: String) -> [ServiceRule]? {
-    guard let service = firstService(where: { "\($0.namespace)/\($0.name)" == id }).map({ services[$0] }) else { return nil }
+    guard let service = service(withID: id).map({ services[$0] }) else { return nil }
     for local in localWorkloads where !local.isGateway && outbound.indices.contains(local.outbound) {
       let hosts = outbound[local.outbound].ports.lazy.flatMap(\.virtualHosts)
       guard let host = hosts.first(where: { $0.domains.contains(service.host) }) else { continue }

@@ -71,7 +71,8 @@ extension Canary.Analysis: FieldDecodable {
     let (step, most) = (fields.int("stepWeight", in: 1...100), fields.int("maxWeight", in: 1...100))
     let listed = fields.ints("stepWeights", in: 1...100)
     if !listed.isEmpty {
-      if step != nil || most != nil { fields.error("stepWeights", "write either this, or stepWeight and maxWeight") }
+      if step != nil { fields.error("stepWeights", "write either this or stepWeight") }
+      fields.keep("maxWeight", "the last of stepWeights is the highest weight, as in Flagger")
       if !zip(listed, listed.dropFirst()).allSatisfy(<) { fields.error("stepWeights", "the weights have to rise") }
       weights = listed
     } else if step != nil || most != nil {

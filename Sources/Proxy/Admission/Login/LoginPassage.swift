@@ -14,7 +14,7 @@ final class LoginPassage {
   var isCallback: Bool = false
   var hasWaitedForKey: Bool = false
   var isPasswordRight: Bool = false
-  var isRefreshRefused: Bool = false
+  var refreshFailure: LoginFailure?
   var refreshed: WorkerLogins.OpenedSession?
   var user: (name: String, hash: String?)?
   var client: (name: String, key: [UInt8]?)?
@@ -96,7 +96,7 @@ struct LoginReplies {
   func refusal(for answer: LoginAnswer) -> Admission.Refusal {
     switch answer {
     case .failed(.refused(let reason)): denial("the login has failed: \(reason)")
-    case .failed(.unavailable):
+    case .failed(.unavailable), .failed(.providerError):
       reply(.failed, 503, "the login is not available now; try again", "login_unavailable", headers: [("retry-after", "5")])
     default: unusable
     }

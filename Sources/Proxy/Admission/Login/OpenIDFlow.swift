@@ -62,11 +62,13 @@ struct OpenIDFlow {
       return .passed
     }
     guard oidc.refreshes, !opened.session.refreshToken.isEmpty else { return begin(head, clearing: []) }
-    if passage.isRefreshRefused { return begin(head, clearing: sealer.clearing(of: sent)) }
+    if case .refused? = passage.refreshFailure { return begin(head, clearing: sealer.clearing(of: sent)) }
+    if passage.refreshFailure != nil { return begin(head, clearing: []) }
+    let mayBeRedirected: Bool = head.mayBeRedirected(by: oidc)
     return ask(.refresh(opened.session)) { answer in
       var changes: CheckResponse.Changes = CheckResponse.Changes()
-      if case .failed(.refused) = answer {
-        passage.isRefreshRefused = true
+      if case .failed(let failure) = answer, failure.leadsToNewLogin(mayBeRedirected: mayBeRedirected) {
+        passage.refreshFailure = failure
         return .goesOn(changes)
       }
       guard case .session(let session, _) = answer, let refreshed = WorkerLogins.OpenedSession(session) else {
@@ -91,7 +93,13 @@ struct OpenIDFlow {
 
   private func begin(_ head: RequestHead, clearing cleared: [String]) -> StepResult {
     guard head.mayBeRedirected(by: oidc) else {
-      return .refused(replies.challenge("log in with a browser first", cookies: cleared))
+      guard head.isNavigation, head.method == .post else {
+        return .refused(replies.challenge("log in with a browser first", cookies: cleared))
+      }
+      let page: String = LoginPage.html(
+        title: "You are not logged in", "Your form has not been sent. Log in, and send it again.",
+        linkingTo: head.referringPath(of: origin) ?? "/")
+      return .refused(replies.challenge(page, headers: LoginPage.headers, cookies: cleared))
     }
     let callback: String = callback(for: origin)
     // Otherwise the browser would drop the cookies.
@@ -125,6 +133,11 @@ struct OpenIDFlow {
 
   // MARK: The callback
 
+  /// Those of an authorization response that no user can cause (RFC 6749 4.1.2.1).
+  private static let errorsOfSettings: Set<String> = [
+    "invalid_request", "invalid_client", "unauthorized_client", "unsupported_response_type", "invalid_scope",
+  ]
+
   /// Nil unless the request's `state` is of this login.
   func attempt(of head: RequestHead) -> LoginAttempt? {
     head.formParameter("state").flatMap { sealer.open(Array($0.utf8), as: .attempt, host: host) }.flatMap {
@@ -134,27 +147,34 @@ struct OpenIDFlow {
 
   /// A failure never redirects to the provider, which would send the browser straight back.
   func finish(_ head: RequestHead) -> StepResult {
-    guard let attempt = attempt(of: head) else {
-      return .refused(replies.denial("the login has a wrong state; open the page again"))
+    let (found, isNavigation): (LoginAttempt?, Bool) = (attempt(of: head), head.isNavigation)
+    func denial(_ text: String, cookies: [String] = []) -> Admission.Refusal {
+      guard isNavigation else { return replies.denial(text, cookies: cookies) }
+      let page: String = LoginPage.html(title: "You are not logged in", "Reason: \(text).", linkingTo: found?.target ?? "/")
+      return replies.denial(page, headers: LoginPage.headers, cookies: cookies)
     }
+    guard let attempt = found else { return .refused(denial("the login has a wrong state; open the page again")) }
     guard now < attempt.ends, let verifier = sealer.verifier(of: attempt, in: sent) else {
       // The user has gone back in the history, or has finished the login in another tab.
       if session != nil { return .refused(arrival(from: attempt, .admitted, cookies: [])) }
       return .refused(
-        replies.denial(
+        denial(
           "the login took too long, or the browser has not kept its cookie, which needs HTTPS; open the page again"))
     }
     let used: String = sealer.attemptHeader(challenge: attempt.challenge, verifier: nil)
     // RFC 9207.
     if let issuer = head.formParameter("iss"), ![issuer, issuer + "/"].contains(oidc.issuer), issuer != oidc.issuer + "/" {
-      return .refused(replies.denial("the login comes from another issuer", cookies: [used]))
+      return .refused(denial("the login comes from another issuer", cookies: [used]))
     }
     guard let code = head.formParameter("code") else {
-      let reason: String = (head.formParameter("error") ?? "no code").printableStart
-      return .refused(replies.denial("the provider has refused the login: \(reason)", cookies: [used]))
+      let error: String = head.formParameter("error") ?? "no code"
+      let reason: String = error.printableStart + ProviderTokens.description(head.formParameter("error_description"))
+      let refusal: Admission.Refusal = denial("the provider has refused the login: \(reason)", cookies: [used])
+      return Self.errorsOfSettings.contains(error) ? ask(.rejection(reason)) { _ in .refused(refusal) } : .refused(refusal)
     }
     let nonce: String = LoginCookies.nonce(of: verifier)
     return ask(.code(code, verifier: verifier, nonce: nonce, callback: callback(for: attempt.origin))) { answer in
+      if case .failed(.refused(let reason)) = answer { return .refused(denial("the login has failed: \(reason)")) }
       guard case .session(let session, let idToken) = answer else { return .refused(replies.refusal(for: answer)) }
       guard let cookies = sealer.headers(for: session, host: host, replacing: sent, at: now) else { return .refused(tooLarge) }
       return .refused(arrival(from: attempt, .loggedIn, cookies: cookies + sealer.idTokenHeaders(idToken, host: host) + [used]))
@@ -177,7 +197,16 @@ struct OpenIDFlow {
 
   // MARK: The logout
 
-  func logOut() -> StepResult {
+  func logOut(_ head: RequestHead) -> StepResult {
+    if session == nil, head.query.map({ head.headers.text($0) }) == LoginPage.endedQuery {
+      let page: String = LoginPage.html(
+        title: "You are logged out",
+        "You may still be logged in at your identity provider. On a shared computer, log out there, too.",
+        linkingTo: "/")
+      return .refused(replies.reply(.admitted, 200, page, "login_ended", headers: LoginPage.headers))
+    }
+    // From the application's pages, a provider that still has its session would log the browser in again.
+    let home: String = head.isNavigation ? "\(oidc.logoutPath)?\(LoginPage.endedQuery)" : "/"
     let idToken: String? = sealer.idToken(in: sent, host: host)
     let cookies: [String] = sealer.clearing(of: sent) + sealer.idTokenHeaders(nil, host: host)
     return ask(.logout(session?.session)) { answer in
@@ -186,7 +215,18 @@ struct OpenIDFlow {
         place = provider.logoutURL(for: oidc, idToken: idToken, returningTo: "\(oidc.callbackScheme ?? scheme)://\(authority)/")
       }
       return .refused(
-        replies.reply(.loggedOut, 302, "", "login_ended", headers: [("location", place ?? "/")], cookies: cookies))
+        replies.reply(.loggedOut, 302, "", "login_ended", headers: [("location", place ?? home)], cookies: cookies))
+    }
+  }
+}
+
+extension LoginFailure {
+  /// Of a refresh. Only while the provider is away would a new login fail, too.
+  fileprivate func leadsToNewLogin(mayBeRedirected: Bool) -> Bool {
+    switch self {
+    case .refused: true
+    case .providerError, .misconfigured: mayBeRedirected
+    case .unavailable: false
     }
   }
 }

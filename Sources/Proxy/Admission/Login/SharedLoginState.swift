@@ -10,6 +10,8 @@ public enum LoginQuestion: Sendable {
   case provider
   case code(String, verifier: String, nonce: String, callback: String)
   case refresh(LoginSession)
+  /// Tells that a browser has come back from the provider with this error.
+  case rejection(String)
   /// Answered with the provider, where that is known.
   case logout(LoginSession?)
   case password([UInt8], hash: String)
@@ -51,6 +53,8 @@ public final class SharedLoginState: Sendable {
     public var revoked: [String: RevokedLogins] = [:]
     /// What keeps logins from working, a sentence for each policy.
     public var problems: [String: String] = [:]
+    /// What may keep some from working.
+    public var warnings: [String: String] = [:]
     public weak var service: (any LoginService)?
   }
 
@@ -65,7 +69,12 @@ public final class SharedLoginState: Sendable {
     changes.wrappingAdd(1, ordering: .releasing)
   }
 
-  public var problems: [String] { facts.problems.sorted { $0.key < $1.key }.map { "SecurityPolicy \($0.key): \($0.value)" } }
+  public var problems: [String] { Self.sentences(facts.problems) }
+  public var warnings: [String] { Self.sentences(facts.warnings) }
+
+  private static func sentences(_ byPolicy: [String: String]) -> [String] {
+    byPolicy.sorted { $0.key < $1.key }.map { "SecurityPolicy \($0.key): \($0.value)" }
+  }
 }
 
 extension Login {

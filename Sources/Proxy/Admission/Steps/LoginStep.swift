@@ -116,6 +116,7 @@ struct LoginStep {
       if oidc.forwardsAccessToken { headers.append(("authorization", "Bearer \(admitted.session.accessToken)")) }
       headers.append((oidc.idTokenHeader, (oidc.idTokenHeader == "authorization" ? "Bearer " : "") + admitted.session.idToken))
     }
+    if let oidc = login.oidc, let claims { headers += oidc.headers(for: claims) }
     // Before the request gets the user's tokens, which are meant for another route.
     if isAmbiguous { return .refused(.ambiguousPath) }
     removeWhatOnlyLoginsSay(with: login.identityHeaders)
@@ -194,7 +195,7 @@ struct LoginStep {
       let meant = flows.first(where: { $0.isCallback ? $0.flow.attempt(of: head) != nil : $0.flow.session != nil })
         ?? flows.first
     else { return .refused(LoginReplies(login: owners[0], caches: caches).unusable) }
-    return meant.isCallback ? meant.flow.finish(head) : meant.flow.logOut()
+    return meant.isCallback ? meant.flow.finish(head) : meant.flow.logOut(head)
   }
 
   private func showDashboard(_ login: Login) -> StepResult {

@@ -35,7 +35,7 @@ package final class LuaState {
       return isLoaded
     }
     guard isLoaded else {
-      throw LuaError(description: "Lua filters need LuaJIT; install it on every node: sudo apt-get install libluajit-5.1-2")
+      throw LuaError(description: "Lua filters need LuaJIT; install the package libluajit-5.1-2 or luajit on every node")
     }
     let callback: clua_host = { Unmanaged<LuaState>.fromOpaque($0).takeUnretainedValue().callHost($1) }
     let question: clua_may_go_on = { Unmanaged<LuaState>.fromOpaque($0).takeUnretainedValue().mayGoOn() }

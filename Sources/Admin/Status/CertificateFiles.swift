@@ -1,0 +1,24 @@
+import Cluster
+import MeshActors
+import MeshObjects
+
+/// A certificate that the cluster has ordered and its key, in PEM.
+public struct CertificateFiles: Codable, Sendable {
+  public let chain: String
+  public let key: String
+
+  /// - Parameter name: `namespace/name` of the Certificate.
+  init(of name: String, at node: NodeServices) throws(AdminFailure) {
+    let control = node.cluster.view.control
+    guard
+      let certificate = CertificateRecords(control).plan.certificates.first(where: {
+        "\($0.key.namespace)/\($0.key.name)" == name
+      })
+    else { throw AdminFailure(code: .notFound, message: "there is no Certificate \(name.prefix(80))") }
+    guard let files = IssuedSecrets(control: control, seal: node.cluster.secrets).files(of: certificate.value) else {
+      let reason: String = node.cluster.isWorker ? "a worker node is not given its key" : "it is not issued yet"
+      throw AdminFailure(code: .unavailable, message: "the certificate \(name) cannot be read: \(reason)")
+    }
+    (chain, key) = (String(decoding: files.chain, as: UTF8.self), String(decoding: files.key, as: UTF8.self))
+  }
+}

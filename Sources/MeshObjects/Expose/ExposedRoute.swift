@@ -1,0 +1,207 @@
+import Primitives
+
+/// Writes and updates the rules of an exposed host's route, in either API.
+struct ExposedRoute {
+  typealias Obstacle = ExposureUpdate.Obstacle
+
+  private static let pathPrefix: String = "path-"
+  private static let hstsHeader: String = "strict-transport-security"
+  /// A year, without subdomains: those may be served elsewhere.
+  private static let hstsValue: String = "max-age=31536000"
+
+  private let exposure: Exposure
+  private var isIstio: Bool { exposure.isIstio }
+  private var rulesField: String { isIstio ? "http" : "rules" }
+  private var matchField: String { isIstio ? "match" : "matches" }
+  private var backendPath: ArraySlice<String> { isIstio ? ["route", "destination"] : ["backendRefs"] }
+
+  init(_ exposure: Exposure) { self.exposure = exposure }
+
+  // MARK: Reading
+
+  /// Of either API, without Istio's redirect to HTTPS.
+  static func rules(of route: YAMLNode) -> [YAMLNode] {
+    route.nodes(at: ["spec", "rules"]) + route.nodes(at: ["spec", "http"]).filter { !ExposureUpdate.isRedirect($0) }
+  }
+
+  /// Nil for a rule that `--path` has not written.
+  static func path(of rule: YAMLNode) -> String? {
+    guard DocumentTree(rule)["name"].text?.hasPrefix(pathPrefix) == true else { return nil }
+    return DocumentTree((rule.nodes(at: ["matches", "path", "value"]) + rule.nodes(at: ["match", "uri", "exact"])).first).text
+  }
+
+  static func backends(of rule: YAMLNode) -> [YAMLNode] {
+    rule.nodes(at: ["backendRefs"]) + rule.nodes(at: ["route", "destination"])
+  }
+
+  static func redirectHost(of rule: YAMLNode) -> String? {
+    let found: [YAMLNode] =
+      rule.nodes(at: ["filters", "requestRedirect", "hostname"]) + rule.nodes(at: ["redirect", "authority"])
+    return DocumentTree(found.first).text
+  }
+
+  static func hasHSTS(_ rule: YAMLNode) -> Bool {
+    !rule.nodes(at: ["headers", "response", "set", hstsHeader]).isEmpty
+      || rule.nodes(at: ["filters", "responseHeaderModifier", "set"]).contains(where: isHSTS)
+  }
+
+  private static func isHSTS(_ header: YAMLNode) -> Bool { DocumentTree(header)["name"].text?.lowercased() == hstsHeader }
+
+  // MARK: New rules
+
+  var backend: YAMLNode {
+    let (name, port): (YAMLNode, YAMLNode) = (.text(exposure.backendHost), .number(Int(exposure.port)))
+    if isIstio { return .map([("host", name), ("port", .map([("number", port)]))]) }
+    let kind: [(String, YAMLNode)] = [("group", .text(ObjectKind.gateway.group)), ("kind", .text("Hostname"))]
+    return .map((exposure.kind == .service ? [] : kind) + [("name", name), ("port", port)])
+  }
+
+  var firstRule: YAMLNode { withOptions(rule) }
+
+  private var rule: YAMLNode {
+    if exposure.kind == .redirect { return redirect }
+    let action: (String, YAMLNode) =
+      isIstio ? ("route", .list([.map([("destination", backend)])])) : ("backendRefs", .list([backend]))
+    guard let path = exposure.path else { return .map([action]) }
+    // Istio's prefix would also match /filesystem for /files.
+    let matches: [YAMLNode] =
+      isIstio
+      ? [.map([("uri", .map([("exact", .text(path))]))]), .map([("uri", .map([("prefix", .text(path + "/"))]))])]
+      : [.map([("path", .map([("type", .text("PathPrefix")), ("value", .text(path))]))])]
+    let name: String = Self.pathPrefix + String(FNV1a.hash(path.utf8) >> 32, radix: 16)
+    return .map([("name", .text(name)), (matchField, .list(matches)), action])
+  }
+
+  private var redirect: YAMLNode {
+    var target: [(String, YAMLNode)] = [
+      ("scheme", .text("https")), (isIstio ? "authority" : "hostname", .text(exposure.service)),
+      (isIstio ? "redirectCode" : "statusCode", .number(308)),
+    ]
+    if exposure.securePort != 443 { target.append(("port", .number(Int(exposure.securePort)))) }
+    if isIstio { return .map([("redirect", .map(target))]) }
+    return .map([("filters", .list([.map([("type", .text("RequestRedirect")), ("requestRedirect", .map(target))])]))])
+  }
+
+  /// A new rule takes requests from an old one, whose filters may guard them.
+  private func rule(like old: YAMLNode?) throws(Obstacle) -> YAMLNode {
+    guard let old else { return rule }
+    let isNamed: Bool = !isIstio && old["name"] != nil && Self.path(of: old) == nil
+    guard !isNamed, old.nodes(at: ["backendRefs", "filters"]).isEmpty, old.nodes(at: ["route", "headers"]).isEmpty else {
+      throw Obstacle(reason: "its rule has a name, or filters at a backend, which a new rule would pass by")
+    }
+    if isIstio { return rule.setting("headers", to: old["headers"]).setting("corsPolicy", to: old["corsPolicy"]) }
+    let kept: [YAMLNode] = old.nodes(at: ["filters"]).filter {
+      !["URLRewrite", "RequestRedirect", "RequestMirror"].contains(DocumentTree($0)["type"].text)
+    }
+    return rule.putting(.list(kept + rule.nodes(at: ["filters"])), at: ["filters"])
+  }
+
+  // MARK: Updates
+
+  func updated(_ route: YAMLNode) throws(Obstacle) -> YAMLNode {
+    let stored: [YAMLNode] = route.nodes(at: ["spec", rulesField])
+    let rules: [YAMLNode] = exposure.path == nil ? try withTarget(stored) : try withPath(stored)
+    return route.putting(.list(rules.map { ExposureUpdate.isRedirect($0) ? $0 : withOptions($0) }), at: ["spec", rulesField])
+  }
+
+  private func withPath(_ stored: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
+    var rules: [YAMLNode] = stored
+    if let index = rules.firstIndex(where: { Self.path(of: $0) == exposure.path }) {
+      rules[index] = try replacingBackend(in: [rules[index]], general: [rules[index]])[0]
+      return rules
+    }
+    let own: String = exposure.path ?? ""
+    // In Istio's API the first rule that matches wins.
+    let next: Int? = rules.firstIndex { rule in
+      rule[matchField] == nil || Self.path(of: rule).map { own.hasPrefix($0 + "/") } == true
+    }
+    let former: YAMLNode? = next.map { rules[$0] } ?? rules.first { Self.path(of: $0) != nil }
+    rules.insert(try rule(like: former), at: next ?? rules.count)
+    return rules
+  }
+
+  private func withTarget(_ stored: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
+    var rules: [YAMLNode] = stored
+    let own: [Int] = rules.indices.filter { Self.path(of: rules[$0]) == nil && !ExposureUpdate.isRedirect(rules[$0]) }
+    let general: [Int] = own.filter { rules[$0][matchField] == nil }
+    if own.isEmpty || general.isEmpty && exposure.kind == .redirect {
+      return rules + [try rule(like: rules.first { Self.path(of: $0) != nil })]
+    }
+    if let first = general.first, exposure.kind == .redirect || Self.redirectHost(of: rules[first]) != nil {
+      rules[first] = try rule(like: rules[first])
+      return rules
+    }
+    let changed: [YAMLNode] = try replacingBackend(in: own.map { rules[$0] }, general: general.map { rules[$0] })
+    for (index, rule) in zip(own, changed) { rules[index] = rule }
+    return rules
+  }
+
+  /// Replaces the backend that the general rules lead to, wherever these rules name it.
+  private func replacingBackend(in rules: [YAMLNode], general: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
+    func read(_ node: YAMLNode) -> GatewayWays.Backend { GatewayWays.Backend(node, in: exposure.namespace) }
+    let named: [YAMLNode] = general.flatMap(Self.backends)
+    let present: Set<GatewayWays.Backend> = Set((named.isEmpty ? rules.flatMap(Self.backends) : named).map(read))
+    let wanted: GatewayWays.Backend = exposure.backend
+    if present.contains(wanted) { return rules }
+    guard present.count == 1, let old = present.first else {
+      throw Obstacle(
+        reason: "it has \(present.isEmpty ? "no backend" : "several backends"), and \(exposure.service) is none of them")
+    }
+    return rules.map { rule in
+      rule.changing(backendPath) { node in
+        guard read(node) == old else { return node }
+        if isIstio { return old.service == wanted.service ? node.setting("port", to: backend["port"]) : backend }
+        return ["group", "kind", "namespace", "name", "port"].reduce(node) { $0.setting($1, to: backend[$1]) }
+      }
+    }
+  }
+
+  // MARK: Options
+
+  private func withOptions(_ stored: YAMLNode) -> YAMLNode {
+    let options: HostOptions = exposure.options
+    var rule: YAMLNode = stored
+    if let isWanted = options.wants(.hsts, isGiven: options.hsts) { rule = withHSTS(rule, isWanted) }
+    if let isWanted = options.wants(.passwords, isGiven: options.passwords != nil) { rule = hidingPassword(rule, isWanted) }
+    guard exposure.path != nil, Self.path(of: rule) == exposure.path,
+      let strips = options.wants(.stripPath, isGiven: options.stripsPath)
+    else { return rule }
+    if isIstio { return rule.putting(strips ? .text("/") : nil, at: ["rewrite", "uri"]) }
+    let rewrite: YAMLNode = .map([("type", .text("ReplacePrefixMatch")), ("replacePrefixMatch", .text("/"))])
+    return changing("URLRewrite", at: ["urlRewrite", "path"], of: rule) { _ in strips ? rewrite : nil }
+  }
+
+  private func withHSTS(_ rule: YAMLNode, _ isWanted: Bool) -> YAMLNode {
+    if Self.hasHSTS(rule) == isWanted { return rule }
+    if isIstio {
+      return rule.putting(isWanted ? .text(Self.hstsValue) : nil, at: ["headers", "response", "set", Self.hstsHeader])
+    }
+    let header: YAMLNode = .map([("name", .text(Self.hstsHeader)), ("value", .text(Self.hstsValue))])
+    return changing("ResponseHeaderModifier", at: ["responseHeaderModifier", "set"], of: rule) { headers in
+      .list(headers.filter { !Self.isHSTS($0) } + (isWanted ? [header] : []))
+    }
+  }
+
+  /// An application would take the gateway's password for one of its own.
+  private func hidingPassword(_ rule: YAMLNode, _ isWanted: Bool) -> YAMLNode {
+    func changed(_ names: [YAMLNode]) -> YAMLNode {
+      .list(
+        names.filter { DocumentTree($0).text?.lowercased() != "authorization" } + (isWanted ? [.text("authorization")] : []))
+    }
+    let path: ArraySlice<String> = ["headers", "request", "remove"]
+    if isIstio { return rule.putting(changed(rule.nodes(at: path)), at: path) }
+    return changing("RequestHeaderModifier", at: ["requestHeaderModifier", "remove"], of: rule, by: changed)
+  }
+
+  /// Changes a field of the rule's filter of that type, which comes and goes with its settings.
+  private func changing(_ type: String, at path: ArraySlice<String>, of rule: YAMLNode, by change: ([YAMLNode]) -> YAMLNode?)
+    -> YAMLNode
+  {
+    var filters: [YAMLNode] = rule.nodes(at: ["filters"])
+    let index: Int = filters.firstIndex { DocumentTree($0)["type"].text == type } ?? filters.count
+    if index == filters.count { filters.append(.map([("type", .text(type))])) }
+    filters[index] = filters[index].putting(change(filters[index].nodes(at: path)), at: path)
+    if DocumentTree(filters[index]).entries.count == 1 { filters.remove(at: index) }
+    return rule.putting(.list(filters), at: ["filters"])
+  }
+}

@@ -1,0 +1,45 @@
+/// What a run of `expose` changes of a host besides its target. What is nil or false stays as it is.
+public struct HostOptions: Sendable {
+  /// As on the command line.
+  public enum Name: String, CaseIterable, Sendable {
+    case login, passwords, hsts, compress
+    case allowUser = "allow-user"
+    case allowGroup = "allow-group"
+    case allowFrom = "allow-from"
+    case maxBody = "max-body"
+    case rateLimit = "rate-limit"
+    case stripPath = "strip-path"
+  }
+
+  public var removed: Set<Name> = []
+  public var provider: String?
+  public var clientID: String?
+  public var clientSecret: [UInt8]?
+  public var scopes: [String]?
+  /// The text of an htpasswd file.
+  public var passwords: [UInt8]?
+  /// E-mail addresses.
+  public var users: [String]?
+  public var groups: [String]?
+  /// Addresses and blocks.
+  public var sources: [String]?
+  public var hsts: Bool = false
+  public var compresses: Bool = false
+  public var stripsPath: Bool = false
+  public var bodyBytes: Int?
+  public var rate: (requests: Int, seconds: Int)?
+  /// Beside a path, the user knows that the options hold for the other paths, too.
+  public var isForWholeHost: Bool = false
+
+  public init() {}
+
+  var changesLogin: Bool { provider != nil || clientID != nil || clientSecret != nil || scopes != nil }
+  var changesAllPaths: Bool {
+    changesLogin || addsGuard || users != nil || groups != nil || hsts || compresses || bodyBytes != nil || rate != nil
+      || !removed.isSubset(of: [.stripPath])
+  }
+  var addsGuard: Bool { provider != nil || passwords != nil || sources != nil }
+
+  /// Nil where the option stays as it is.
+  func wants(_ name: Name, isGiven: Bool) -> Bool? { isGiven ? true : removed.contains(name) ? false : nil }
+}

@@ -1,0 +1,56 @@
+import Primitives
+
+/// An object that options of `expose` give a host.
+enum HostPolicy: CaseIterable {
+  case login, users, sources, body, rate, compression
+
+  /// In Istio's API, a policy that selects the gateway stands in the gateway's namespace.
+  func key(of host: String, in namespace: String, isIstio: Bool) -> ObjectKey {
+    let name: String = Exposure.name(of: host)
+    let place: String = Exposure.certificateNamespace(for: namespace, isIstio: isIstio)
+    return switch self {
+    case .login: ObjectKey(kind: .securityPolicy, namespace: namespace, name: "\(name).login")
+    case .users: ObjectKey(kind: .authorizationPolicy, namespace: place, name: "\(name).users")
+    case .sources: ObjectKey(kind: .authorizationPolicy, namespace: place, name: "\(name).sources")
+    case .body: ObjectKey(kind: .envoyFilter, namespace: place, name: "\(name).body")
+    case .rate: ObjectKey(kind: .envoyFilter, namespace: place, name: "\(name).rate")
+    case .compression: ObjectKey(kind: .backendTrafficPolicy, namespace: namespace, name: "\(name).compression")
+    }
+  }
+
+  static func secret(of host: String, in namespace: String, isOfPasswords: Bool) -> ObjectKey {
+    ObjectKey(kind: .secret, namespace: namespace, name: "\(Exposure.name(of: host)).\(isOfPasswords ? "passwords" : "client")")
+  }
+
+  /// The values of a claim with which the policy `users` admits.
+  static func admitted(by claim: String, in policy: YAMLNode?) -> [String] {
+    let conditions: [YAMLNode] = policy?.nodes(at: ["spec", "rules"]).first?.nodes(at: ["when"]) ?? []
+    return conditions.map { DocumentTree($0) }.filter { $0["key"].text == "request.auth.claims[\(claim)]" }.flatMap {
+      $0["notValues"].texts
+    }
+  }
+
+  /// The options that a stored policy stands for.
+  func words(for policy: YAMLNode) -> [String] {
+    func texts(_ path: ArraySlice<String>) -> [String] { policy.nodes(at: path).compactMap { DocumentTree($0).text } }
+    func option(_ name: HostOptions.Name, _ values: [String]) -> [String] {
+      values.isEmpty ? [] : ["\(name.rawValue)=\(values.joined(separator: ","))"]
+    }
+    let filter: ArraySlice<String> = ["spec", "configPatches", "patch", "value", "typed_config"]
+    switch self {
+    case .login:
+      return option(.login, texts(["spec", "oidc", "provider", "issuer"]))
+        + (policy["spec"]?["basicAuth"] == nil ? [] : ["passwords"])
+    case .users:
+      return option(.allowUser, Self.admitted(by: "email", in: policy))
+        + option(.allowGroup, Self.admitted(by: "groups", in: policy))
+    case .sources: return option(.allowFrom, texts(["spec", "rules", "from", "source", "notRemoteIpBlocks"]))
+    case .body: return option(.maxBody, texts(filter + ["max_request_bytes"]))
+    case .rate:
+      let bucket: ArraySlice<String> = filter + ["descriptors", "token_bucket"]
+      return option(
+        .rateLimit, zip(texts(bucket + ["tokens_per_fill"]), texts(bucket + ["fill_interval"])).map { "\($0)/\($1)" })
+    case .compression: return ["compress"]
+    }
+  }
+}

@@ -1,0 +1,15 @@
+import Primitives
+import SnapshotModel
+
+extension OpenIDLogin {
+  /// The headers that tell the application about the user. A list has commas between its items, in which `%` and `,` are escaped.
+  public func headers(for claims: VerifiedClaims) -> [(name: String?, value: String)] {
+    claimHeaders.compactMap { rule in
+      guard let value = claims.claims.claim(at: rule.claim.split(separator: ".").map(String.init)[...]) else { return nil }
+      let items: [String]? = value.array?.compactMap(\.scalarText).map { item in
+        item.unicodeScalars.map { $0 == "%" ? "%25" : $0 == "," ? "%2C" : String($0) }.joined()
+      }
+      return (items?.joined(separator: ",") ?? value.scalarText).map { (rule.header, $0) }
+    }
+  }
+}

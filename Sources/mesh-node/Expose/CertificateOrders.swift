@@ -1,0 +1,121 @@
+import Admin
+import FoundationEssentials
+import MeshObjects
+import Primitives
+
+/// Chooses the issuer of some Certificates, and waits for their orders.
+struct CertificateOrders {
+  static let options: [CommandOption] = CommandOption.section(
+    "certificate",
+    [
+      .value("acme", "URL", "write a ClusterIssuer for this ACME directory, or for letsencrypt or letsencrypt-staging"),
+      .value("email", "ADDRESS", "with --acme: the account's contact"),
+      .value("acme-ca", "FILE", "with --acme: the CA certificates that verify a private authority's server"),
+      .value("issuer", "NAME", "an existing Issuer or ClusterIssuer (default: the only one)"),
+    ])
+
+  private static let directories: [String: String] = [
+    "letsencrypt": "https://acme-v02.api.letsencrypt.org/directory",
+    "letsencrypt-staging": "https://acme-staging-v02.api.letsencrypt.org/directory",
+  ]
+  private static let pollInterval: Duration = .milliseconds(200)
+
+  let arguments: Arguments
+  let client: AdminClient
+  let namespace: String
+  /// Of the Certificates.
+  let names: [String]
+
+  static func validate(_ arguments: Arguments) throws(UsageError) {
+    for option in ["email", "acme-ca"] where arguments.value(option) != nil && arguments.value("acme") == nil {
+      throw UsageError("--\(option) goes with --acme")
+    }
+    if arguments.value("acme") != nil, arguments.value("issuer") != nil { throw UsageError("give either --acme or --issuer") }
+  }
+
+  func newIssuer() throws -> (key: ObjectKey, document: String)? {
+    guard let written = arguments.value("acme") else { return nil }
+    guard let server = try? HTTPURL(parsing: Self.directories[written] ?? written, onlySecure: true) else {
+      throw UsageError("--acme is an https URL, letsencrypt or letsencrypt-staging, not '\(written)'")
+    }
+    let authorities = try arguments.value("acme-ca").map { try ConfigSources.source($0, reading: $0).bytes }
+    guard authorities?.contains(where: { $0 > 0x20 }) ?? true else { throw CommandFailure("the file of --acme-ca is empty") }
+    let name = Self.directories[written] == nil ? "acme-\(Exposure.name(of: server.host.replacing(":", with: "-")))" : written
+    return (
+      ObjectKey(kind: .clusterIssuer, namespace: "", name: name),
+      Exposure.clusterIssuer(name, server: server, email: arguments.value("email"), authorities: authorities)
+    )
+  }
+
+  /// The one that is named, that the Certificates have already, or the only one.
+  ///
+  /// - Parameter former: a namespace from which they may move.
+  func issuer(movingFrom former: String? = nil) throws -> ObjectKey {
+    let all = try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
+      try client.objects("kind=\(kind.rawValue)&form=row&consistent=true")
+        .filter { $0.enforced && (kind == .clusterIssuer || $0.namespace == namespace) }
+        .map { ObjectKey(kind: kind, namespace: $0.namespace, name: $0.name) }
+    }
+    let known = all.map(\.name).joined(separator: ", ")
+    if let name = arguments.value("issuer") {
+      if let named = all.first(where: { $0.name == name }) { return named }
+      throw CommandFailure("there is no issuer '\(name)' of type acme\(all.isEmpty ? "" : "; there is \(known)")")
+    }
+    var had = Set(try reports().map(\.issuer))
+    if had.isEmpty, let former {
+      had = Set(try reports(in: former).map(\.issuer))
+      if let bound = had.first(where: { $0.kind == .issuer && $0.namespace != namespace }) {
+        throw CommandFailure(
+          "the certificate moves to \(namespace), where \(bound) does not order: name an --issuer")
+      }
+    }
+    let used = had.filter(all.contains)
+    if let only = used.count == 1 ? used.first : all.count == 1 ? all.first : nil { return only }
+    throw CommandFailure(
+      all.isEmpty
+        ? "name the certificate authority once, for example: --acme letsencrypt --email you@example.com"
+        : "choose an issuer with --issuer: \(known)")
+  }
+
+  func reports(in place: String? = nil) throws -> [CertificateReport] {
+    try client.call(AdminAPI.orderedCertificates).filter { $0.namespace == (place ?? namespace) && names.contains($0.name) }
+  }
+
+  /// By the name of each host whose order has failed, the present time in milliseconds.
+  func attempts() throws -> [String: Int64] {
+    let now: Int64 = Int64(Date.now.timeIntervalSince1970 * 1000)
+    var attempts: [String: Int64] = [:]
+    for report in try reports() where !report.ready && (report.failures > 0 || report.problem != nil) {
+      for name in report.names { attempts[name] = now }
+    }
+    return attempts
+  }
+
+  /// Until each is issued or has failed.
+  func wait(until deadline: ContinuousClock.Instant) async throws -> [CertificateReport] {
+    var shown: [String: String] = [:]
+    while true {
+      let reports = try reports()
+      for report in reports where shown.updateValue(report.summary, forKey: report.name) != report.summary {
+        Terminal.errorLine(Terminal.clean("\(report.names.joined(separator: ", ")): \(report.summary)"))
+      }
+      let isSettled = reports.count == names.count && reports.allSatisfy { $0.ready || $0.problem != nil && $0.progress == nil }
+      if isSettled { return reports }
+      guard ContinuousClock.now < deadline else {
+        throw CommandFailure("no certificate yet; the order goes on, see: mesh-node certificates --acme")
+      }
+      try await Task.sleep(for: Self.pollInterval)
+    }
+  }
+}
+
+/// The table of `certificates --acme`.
+func orderedCertificateLines(_ reports: [CertificateReport]) -> [String] {
+  var table = Table("CERTIFICATE", "NAMESPACE", "NAMES", "READY", "EXPIRES", "RENEWAL", "STATE")
+  for report in reports {
+    table.row(
+      report.name, report.namespace, report.names.joined(separator: ","), report.ready ? "yes" : "no",
+      report.notAfter.map(CertificateReport.time) ?? "", report.renewalTime.map(CertificateReport.time) ?? "", report.summary)
+  }
+  return table.isEmpty ? ["No certificates are ordered. Get one with: mesh-node expose SERVICE HOST"] : table.lines
+}

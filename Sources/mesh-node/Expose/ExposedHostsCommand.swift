@@ -1,0 +1,92 @@
+import Admin
+import MeshObjects
+import Primitives
+
+/// `expose --list` and `expose --remove`.
+struct ExposedHostsCommand {
+  let arguments: Arguments
+
+  func list() throws -> ExitStatus {
+    guard arguments.operands.isEmpty || arguments.operands == ["list"] else {
+      throw UsageError("--list takes no service or host")
+    }
+    try refuseOptions(beside: "list", but: ["namespace"])
+    let client = try AdminClient(arguments)
+    let reports = try client.call(AdminAPI.orderedCertificates)
+    let hosts = ExposedHost.all(among: try ExposureState(asking: client).objects).filter {
+      arguments.namespaceFilter ?? $0.namespace == $0.namespace
+    }
+    try show(hosts, as: try arguments.format) { hosts in
+      var table = Table("HOST", "NAMESPACE", "TARGET", "CERTIFICATE", "OPTIONS")
+      for one in hosts {
+        let place = Exposure.certificateNamespace(for: one.namespace, isIstio: one.isIstio)
+        let report = reports.first { $0.namespace == place && $0.name == Exposure.name(of: one.host) }
+        let name = one.host + (one.httpsPort.flatMap { $0 == 443 ? nil : ":\($0)" } ?? "")
+        let options = (one.addresses.map { "address=\($0)" } + one.options).joined(separator: " ")
+        if one.routes.isEmpty {
+          table.row(name, one.namespace, "no route", report?.ready == true ? "issued" : "not issued", options)
+        }
+        for route in one.routes {
+          let target = route.redirect.map { "redirect to \($0)" } ?? route.targets.joined(separator: ",")
+          table.row(name + (route.path ?? ""), one.namespace, target, report?.ready == true ? "issued" : "not issued", options)
+        }
+      }
+      return table.isEmpty ? ["No host is exposed. Expose one with: mesh-node expose SERVICE HOST"] : table.lines
+    }
+    return .done
+  }
+
+  func remove() async throws -> ExitStatus {
+    guard !arguments.operands.isEmpty else { throw UsageError("specify the host: mesh-node expose --remove shop.example") }
+    try refuseOptions(beside: "remove", but: ["namespace", "path", "dry-run"])
+    let (hosts, path) = (try arguments.operands.map { try ExposeOperands.host($0) }, try ExposeOperands.path(arguments))
+    guard path != nil || arguments.value("path") == nil else { throw UsageError("--path / is the whole host; leave it out") }
+    let (client, namespace, isDryRun) = (
+      try AdminClient(arguments), arguments.value("namespace") ?? "default", arguments.flag("dry-run")
+    )
+    var (unused, remarks): ([ObjectKey], [String]) = ([], [])
+    let report = try await client.atOneRevision { revision -> ApplyReport in
+      let removal = ExposureRemoval(of: hosts, path: path, in: namespace, among: try ExposureState(asking: client).objects)
+      guard removal.refusals.isEmpty else {
+        throw CommandFailure((removal.refusals + ["nothing was changed"]).joined(separator: "\n"))
+      }
+      guard path != nil else { return try client.delete(removal.deleted, at: revision, dryRun: isDryRun) }
+      (unused, remarks) = (removal.deleted, removal.remarks)
+      var request = ApplyRequest(
+        sources: removal.written.map { ConfigSource(name: "expose", text: $0) }, dryRun: isDryRun, wait: !isDryRun,
+        timeoutMilliseconds: 30_000, namespace: namespace)
+      request.expectedRevision = revision
+      return try client.call(AdminAPI.apply, request, timeout: .seconds(35))
+    }
+    if !unused.isEmpty, !isDryRun { _ = try client.delete(unused, at: nil) }
+    for remark in remarks { Terminal.errorLine(Terminal.clean("warning: \(remark)")) }
+    return try conclude(report, as: arguments.format, dryRun: isDryRun, waited: !isDryRun)
+  }
+
+  private func refuseOptions(beside mode: String, but allowed: [String]) throws(UsageError) {
+    let given = Command.expose.options.map(\.name).filter { arguments.value($0) != nil || arguments.flag($0) }
+    if let other = given.first(where: { $0 != mode && !allowed.contains($0) }) {
+      throw UsageError("--\(other) does not go with --\(mode)")
+    }
+  }
+}
+
+extension AdminClient {
+  /// Leaves out those that do not exist.
+  func delete(_ keys: [ObjectKey], at revision: UInt64?, dryRun: Bool = false) throws -> ApplyReport {
+    let sources = try keys.flatMap { key in
+      try objects("kind=\(queryEscaped(key.kind.rawValue))&namespace=\(key.namespace)&name=\(key.name)&form=json").map {
+        stored in
+        let metadata = JSONValue.object(["name": .string(key.name), "namespace": .string(key.namespace)])
+        // A Secret is shown without its values.
+        let secret = JSONValue.object(["apiVersion": .string("v1"), "kind": .string("Secret"), "metadata": metadata])
+        return ConfigSource(name: "expose", bytes: key.kind == .secret ? secret.text : Array(stored.json.utf8))
+      }
+    }
+    var request = DeleteRequest(
+      objects: [], sources: sources, namespace: "default", dryRun: dryRun, ignoreNotFound: true, wait: !dryRun,
+      timeoutMilliseconds: 30_000)
+    request.expectedRevision = revision
+    return try call(AdminAPI.delete, request, timeout: .seconds(35))
+  }
+}

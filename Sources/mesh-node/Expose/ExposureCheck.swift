@@ -1,0 +1,105 @@
+import Admin
+import Glibc
+import MeshObjects
+import Primitives
+
+/// Finds out whether an exposed host works, by a request through each of its gateways.
+struct ExposureCheck {
+  struct Verdict: Encodable {
+    let url: String
+    /// The step that has failed, at each node; empty where the requests have passed.
+    var failures: [String] = []
+    var passed: Bool = false
+    var warnings: [String] = []
+  }
+
+  /// Endpoints, an address and the key of a new login take a moment.
+  private static let timeout: Duration = .seconds(10)
+  private static let pause: Duration = .milliseconds(500)
+  private static let callTime: Duration = .seconds(35)
+
+  let client: AdminClient
+  let host: String
+  let exposure: Exposure
+
+  private var gateway: String { "\(exposure.namespace)/\(Exposure.name(of: host))" }
+
+  private func url(of host: String) -> String {
+    "https://\(host)\(exposure.securePort == 443 ? "" : ":\(exposure.securePort)")\(exposure.path ?? "")"
+  }
+
+  /// The ports that a gateway cannot open. No order needs to wait for those.
+  func closedPorts() -> [String] {
+    let answer = try? client.call(
+      AdminAPI.probeGateway, GatewayProbeRequest(gateway: gateway, url: nil), timeout: Self.callTime)
+    return failures(of: answer?.results ?? [])
+  }
+
+  func verdict(among objects: [MeshObject]) async throws -> Verdict {
+    var verdict = Verdict(url: url(of: host), failures: try misdirections(among: objects))
+    guard verdict.failures.isEmpty else { return verdict }
+    let request = GatewayProbeRequest(gateway: gateway, url: url(of: host.replacing("*", with: "any")))
+    let deadline = ContinuousClock.now + Self.timeout
+    while true {
+      let answer = try client.call(AdminAPI.probeGateway, request, timeout: Self.callTime)
+      verdict.failures = failures(of: answer.results)
+      verdict.warnings = answer.missing.map { "the gateway of \($0.name) was not tried: \($0.problem)" }
+      let isServed = answer.results.contains(where: \.serves)
+      verdict.passed = isServed && verdict.failures.isEmpty
+      if !isServed, verdict.failures.isEmpty, answer.missing.isEmpty {
+        verdict.failures = ["no gateway has an HTTPS listener for it; see: mesh-node analyze"]
+      }
+      if verdict.failures.isEmpty || ContinuousClock.now >= deadline { return verdict }
+      try await Task.sleep(for: Self.pause)
+    }
+  }
+
+  private func failures(of results: [GatewayProbeResult]) -> [String] {
+    let target = exposure.kind == .service ? exposure.service : AddressForm.hostPort(exposure.service, exposure.port)
+    return results.compactMap { result in
+      guard let step = result.failedStep, let reason = result.reason else { return nil }
+      switch step {
+      case .heldPort:
+        return "on \(result.node), \(reason); to hand the port over there, stop that program (systemctl stop nginx), "
+          + "and then run: mesh-node reload"
+      case .backend:
+        let isLocal = exposure.kind == .address && AddressForm.isLoopback(exposure.service) && results.count > 1
+        return "the gateway of \(result.node) cannot call \(target): \(reason)"
+          + (isLocal ? "; each gateway calls its own loopback, so give an address that all of them reach" : "")
+      case .listener, .address, .gateway: return "on \(result.node), \(reason)"
+      }
+    }
+  }
+
+  /// Behind NAT or a CDN a name may lead anywhere. But at another address of this cluster, the host is not served.
+  private func misdirections(among objects: [MeshObject]) throws -> [String] {
+    let own = ExposedHost.all(among: objects).filter { $0.host == host && $0.namespace == exposure.namespace }.flatMap(
+      \.addresses)
+    var others = ExposedHost.moving(Self.addresses(of: host), among: objects)
+    if !own.isEmpty {
+      let ofNodes = try client.call(AdminAPI.gateways).flatMap(\.addresses)
+      others += Self.addresses(of: host).filter(ofNodes.contains)
+    }
+    return others.filter { !own.map(AddressForm.canonical).contains($0) }.map {
+      "its name has the address \($0), where it is not served; correct the DNS record, or run expose with --address \($0)"
+    }
+  }
+
+  /// By this host's resolver.
+  static func addresses(of name: String) -> [String] {
+    var hints = addrinfo()
+    hints.ai_protocol = Int32(IPPROTO_TCP)
+    var list: UnsafeMutablePointer<addrinfo>?
+    guard getaddrinfo(name.replacing("*", with: "any"), nil, &hints, &list) == 0, let first = list else { return [] }
+    defer { freeaddrinfo(first) }
+    return sequence(first: first.pointee) { $0.ai_next?.pointee }.compactMap { entry in
+      var text = [UInt8](repeating: 0, count: Int(NI_MAXHOST))
+      let code = text.withUnsafeMutableBytes {
+        getnameinfo(
+          entry.ai_addr, entry.ai_addrlen, $0.baseAddress?.assumingMemoryBound(to: CChar.self), socklen_t($0.count), nil, 0,
+          NI_NUMERICHOST)
+      }
+      return code == 0 ? AddressForm.canonical(String(decoding: text.prefix { $0 != 0 }, as: UTF8.self)) : nil
+    }
+  }
+}

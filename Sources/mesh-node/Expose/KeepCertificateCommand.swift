@@ -1,0 +1,161 @@
+import Admin
+import Cluster
+import Glibc
+import MeshObjects
+import Nodes
+import Primitives
+
+extension Command {
+  static let keepCertificate: Command = Command(
+    "keep-certificate", .security, scope: .cluster, mainOptions: "--directory DIRECTORY", operands: "HOST ...",
+    summary: "keep an ACME certificate in files, and run a command after each renewal",
+    discussion: """
+      It writes one Certificate for the hosts, waits for it, and writes fullchain.pem and privkey.pem into the directory. Then
+      it goes on running, and does so again after each renewal. With --install, a systemd service takes that over.
+      """,
+    examples: ["sudo mesh-node keep-certificate mail.example --directory /etc/postfix/tls --run 'postfix reload' --install"],
+    options: [
+      .value("directory", "DIRECTORY", "where the files are kept", values: .files),
+      .value("run", "COMMAND", "a line of the shell to run after the files have changed"),
+      .flag("once", "end when the files are up to date, as for cron"),
+      .flag("install", "end when the files are up to date, and enable a systemd service that keeps them so"),
+      .value("timeout", "TIME", "stop waiting for the first certificate after this time (default: 3m)"), namespaceOption,
+    ] + CertificateOrders.options, formats: []
+  ) { arguments in try await KeepCertificateCommand(arguments).run() }
+}
+
+private struct KeepCertificateCommand {
+  /// Between two looks at the Secret's version. A renewal comes days before the end.
+  private static let interval: Duration = .seconds(5)
+  /// After a failure, such as of the user's command.
+  private static let pause: Duration = .seconds(60)
+
+  private let arguments: Arguments
+  private let orders: CertificateOrders
+  private let hosts: [String]
+  private let name: String
+  private let directory: String
+
+  init(_ arguments: Arguments) throws {
+    guard !arguments.operands.isEmpty, let written = arguments.value("directory"), !written.isEmpty else {
+      throw UsageError("specify a host and a directory: mesh-node keep-certificate mail.example --directory /etc/postfix/tls")
+    }
+    try CertificateOrders.validate(arguments)
+    guard !arguments.flag("install") || geteuid() == 0 && Systemctl.isRunning else {
+      throw CommandFailure("--install needs root and systemd; without them, run this with --once from cron")
+    }
+    hosts = try arguments.operands.map { try ExposeOperands.host($0) }
+    // Commands with other hosts must not take each other's Certificate.
+    let others = hosts.count == 1 ? "" : "-\(String(FNV1a.hash(hosts.sorted().joined(separator: " ").utf8) >> 40, radix: 16))"
+    name = "\(Exposure.name(of: hosts[0]))\(others).files"
+    orders = CertificateOrders(
+      arguments: arguments, client: try AdminClient(arguments), namespace: arguments.value("namespace") ?? "default",
+      names: [name])
+    (self.arguments, directory) = (arguments, written)
+  }
+
+  func run() async throws -> ExitStatus {
+    let deadline = ContinuousClock.now + (try arguments.duration("timeout", default: .seconds(180)))
+    try createDirectories(directory)
+    try order()
+    guard let report = try await orders.wait(until: deadline).first, report.ready else {
+      throw CommandFailure("the Certificate stays, and the cluster keeps trying; see: mesh-node certificates --acme")
+    }
+    var version = try self.version(of: report.secretName)
+    try update()
+    if arguments.flag("install") { try install() }
+    while !arguments.flag("install"), !arguments.flag("once") {
+      try await Task.sleep(for: Self.interval)
+      do {
+        let latest = try self.version(of: report.secretName)
+        if latest != version || !fileExists("\(directory)/privkey.pem") || !fileExists("\(directory)/fullchain.pem") {
+          try update()
+        }
+        version = latest
+      } catch {
+        Terminal.errorLine(
+          Terminal.clean("warning: \((error as? CommandFailure)?.message ?? "\(error)"); trying again in a minute"))
+        try await Task.sleep(for: Self.pause)
+      }
+    }
+    return .done
+  }
+
+  /// Leaves the Certificate as it is, with its edits, unless it has failed or gets another issuer.
+  private func order() throws {
+    let (new, attempt) = (try orders.newIssuer(), try orders.attempts().values.first)
+    let issuer = try new?.key ?? orders.issuer()
+    guard try orders.reports().first?.issuer != issuer || attempt != nil else { return }
+    let certificate = Exposure.certificate(name, in: orders.namespace, for: hosts, by: issuer, retrying: attempt)
+    let isKnown = try orders.client.objects("kind=clusterissuer&form=row").contains { $0.name == new?.key.name }
+    let documents = (isKnown ? [] : [new?.document].compactMap(\.self)) + [certificate]
+    let request = ApplyRequest(
+      sources: documents.map { ConfigSource(name: "keep-certificate", text: $0) }, dryRun: false, wait: false,
+      timeoutMilliseconds: 30_000, namespace: orders.namespace)
+    let report = try orders.client.call(AdminAPI.apply, request, timeout: .seconds(35))
+    for line in reportLines(report, dryRun: false, waited: false) { Terminal.line(line) }
+  }
+
+  private func version(of secret: String) throws -> UInt64? {
+    try orders.client.objects("kind=secret&namespace=\(queryEscaped(orders.namespace))&name=\(queryEscaped(secret))&form=row")
+      .first?.resourceVersion
+  }
+
+  /// A mark lasts from before the files change until the command has succeeded, so that no crash skips the command.
+  private func update() throws {
+    let files = try orders.client.call(AdminAPI.certificateFiles, NameRequest(name: "\(orders.namespace)/\(name)"))
+    let mark = "\(directory)/.changed"
+    let wanted: [(path: String, bytes: [UInt8], mode: mode_t)] = [
+      ("\(directory)/privkey.pem", Array(files.key.utf8), 0o600),
+      ("\(directory)/fullchain.pem", Array(files.chain.utf8), 0o644),
+    ]
+    if wanted.contains(where: { (try? readFile($0.path, bytesMax: CommandLineLimits.authorityFileBytesMax)) != $0.bytes }) {
+      try replaceFile(mark, with: [], mode: 0o600)
+      for file in wanted { try replaceFile(file.path, with: file.bytes, mode: file.mode) }
+      Terminal.line(Terminal.clean("wrote fullchain.pem and privkey.pem in \(directory)"))
+    }
+    guard fileExists(mark) else { return Terminal.line(Terminal.clean("the files in \(directory) are up to date")) }
+    if let command = arguments.value("run") {
+      try ChildProcess.output(of: ["/bin/sh", "-c", command])
+      Terminal.line(Terminal.clean("ran \(command)"))
+    }
+    unlink(mark)
+  }
+
+  private func install() throws {
+    func absolute(_ path: String) throws(CommandFailure) -> String {
+      guard let real = realpath(path, nil) else { throw CommandFailure("\(path): \(errorText(errno))") }
+      defer { free(real) }
+      return String(cString: real)
+    }
+    let file = try ClusterFile.load(arguments)
+    var words = [try absolute("/proc/self/exe"), "keep-certificate"] + hosts
+    words += [
+      "--directory=\(try absolute(directory))", "--namespace=\(orders.namespace)", "--config=\(try absolute(file.path))",
+    ]
+    words += ["--node=\(orders.client.node)"] + (arguments.value("run").map { ["--run=\($0)"] } ?? [])
+    // A unit's quoting is JSON's, and it expands % and $.
+    let command = words.map {
+      String(decoding: JSONValue.string($0).text, as: UTF8.self).replacing("%", with: "%%").replacing("$", with: "$$")
+    }
+    let unit =
+      "mesh-certificate-\(Exposure.name(of: hosts[0]))-\(String(FNV1a.hash(try absolute(directory).utf8) >> 48, radix: 16)).service"
+    let text = """
+      [Unit]
+      Description=Keeps the certificate of \(hosts[0]) in files
+      After=mesh-node.service
+
+      [Service]
+      ExecStart=\(command.joined(separator: " "))
+      Restart=always
+      RestartSec=30
+
+      [Install]
+      WantedBy=multi-user.target
+
+      """
+    try replaceFile("/etc/systemd/system/\(unit)", with: Array(text.utf8), mode: 0o644)
+    for step in [["daemon-reload"], ["enable", unit], ["restart", unit]] { try Systemctl.run(step) }
+    Terminal.line("\(unit) keeps the files up to date; to end that: systemctl disable --now \(unit)")
+  }
+}
