@@ -46,7 +46,7 @@ build: libraries ## build the programs into .build/release
 	$(compile) -c release --static-swift-stdlib --product BookinfoDemo
 	@ln -sfn release .build/bin
 
-package: build ## the Debian package, an apt repository, a tarball and checksums, into .build/package
+package: build ## the Debian package, an apt repository, an RPM, a tarball and checksums, into .build/package
 	scripts/release $(RELEASE)/mesh-node .build/package
 
 test: libraries ## lint, build, and run all suites and the rings; ends with a table: STAGES="name name", TURN=group
@@ -109,6 +109,9 @@ login: $(BUILT) ## logins with Glewlwyd, also through restarts and without quoru
 
 acme: $(BUILT) ## certificates from Pebble, through the death of the node that orders: MINUTES=n (10) of short ones under load (root)
 	$(call rings,acme -s --minutes=$(or $(MINUTES),10))
+
+providers: $(BUILT) ## expose's jobs, the move from nginx and certbot, and the habits of login providers and authorities; Gitea in Chromium (root)
+	$(call rings,expose handover providers authorities)
 
 shared-limit: $(BUILT) ## a rate limit that three gateways share, under load and through the death of each
 	$(call rings,shared_limit -s --timed)
@@ -182,6 +185,9 @@ upgrade: $(BUILT) ## upgrade three nodes one by one under load: FROM=COMMIT or F
 package-test: $(BUILT) ## install, join, upgrade, kill, remove and purge on hosts with systemd; Debian 12 and 13 (root)
 	$(call rings,package systems hosts host_limits replacement)
 
+install-test: $(BUILT) ## the oldest libraries, the RPM with firewalld, and the Ansible role over SSH (root)
+	$(call rings,symbols oldest_libraries rpm ansible --whole)
+
 chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
 
@@ -227,7 +233,7 @@ lint: ## check the format of all sources, and scripts for mistakes (shellcheck, 
 	$(call say,checking the format and the scripts)
 	swift format lint --strict --parallel -r $(FORMATTED)
 	@scripts/install-tools shellcheck ruff eslint
-	$(call where_there,shellcheck) .ci/run scripts/* packaging/debian/p*
+	$(call where_there,shellcheck) .ci/run scripts/* packaging/scripts/* packaging/ansible/roles/mesh_node/files/*
 	$(call where_there,ruff) check --quiet
 	$(call where_there,eslint) --format unix Sources/Dashboard/Page
 # Only Debian's own node looks for Debian's modules by itself.
@@ -256,7 +262,7 @@ tools:
 # A test that misses one of these reports it.
 test-packages: tools
 	@scripts/install-tools shellcheck eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol glewlwyd h2load pgrep valgrind
-	@scripts/install-tools pebble knotd knsupdate $(TOOLS)
+	@scripts/install-tools pebble knotd knsupdate rpmbuild patchelf $(TOOLS)
 	@ldconfig -p | grep -q libluajit-5.1 || scripts/install-packages --no-password libluajit-5.1-2 || true
 	@for modules in "pip pytest" grpc authlib; do scripts/find-python $$modules; done || true
 

@@ -24,12 +24,11 @@ func release(_ flags: [String]) -> [SwiftSetting] { isUnoptimised ? [] : [.unsaf
 /// Code that runs once for each change, not once for each request: small, because what is mapped of the program is most
 /// of an idle node's memory. The two passes for tight loops would take an eighth of the optimiser's time.
 let small = release(["-Osize"] + ["loop-invariant-code-motion", "bcopts"].flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] })
-/// Relative relocations take 11 KiB instead of 1.3 MiB that are read at every start (glibc 2.36 and later); nothing looks up
-/// symbols of the program, and equal functions are kept once.
+/// Nothing looks up symbols of the program, and equal functions are kept once. Packed relocations would need glibc 2.36.
 let compact: [LinkerSetting] = [
   .unsafeFlags(
     ["-use-ld=lld"]
-      + ["-z", "pack-relative-relocs", "--icf=all", "--exclude-libs=ALL", "--no-export-dynamic"].flatMap { ["-Xlinker", $0] },
+      + ["--icf=all", "--exclude-libs=ALL", "--no-export-dynamic"].flatMap { ["-Xlinker", $0] },
     .when(configuration: .release))
 ]
 /// Deliberate faults that the simulation has to catch (`make mutations`).
@@ -66,6 +65,7 @@ let package = Package(
   targets: [
     // The operating system's libraries.
     .target(name: "CLinux", path: "Sources/Systems/CLinux"),
+    .target(name: "COlderGlibc", path: "Sources/Systems/COlderGlibc"),
     .target(name: "CLua", path: "Sources/Systems/CLua"),
     .target(name: "CRE2", path: "Sources/Systems/CRE2", linkerSettings: [re2]),
     systemLibrary("COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
@@ -160,7 +160,7 @@ let package = Package(
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials", "Sites", "Problems", "Controllers",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials", "Sites", "Problems", "Controllers", "HTTPClient",
       ], swiftSettings: strict + small),
     .target(
       name: "Nodes",
@@ -176,11 +176,11 @@ let package = Package(
       name: "mesh-node",
       dependencies: [
         "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
-        "CLinux", "Capture", "SnapshotModel", "EnvoyAPI", "Sites", "Problems",
+        "CLinux", "Capture", "SnapshotModel", "EnvoyAPI", "Sites", "Problems", "COlderGlibc",
       ],
       swiftSettings: strict + small, linkerSettings: isUnoptimised ? [] : compact),
     .executableTarget(
-      name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL"],
+      name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "COlderGlibc"],
       exclude: ["Config"], resources: [], swiftSettings: strict),
 
     // Tests.

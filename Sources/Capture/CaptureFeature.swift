@@ -25,8 +25,8 @@ public enum CaptureFeature: CaseIterable, Sendable {
   public var remedy: String {
     switch self {
     case .redirect: "modprobe -a nft_chain_nat nft_redir nft_reject_inet"
-    case .ownedTables: "use Linux 5.12 and nftables 0.9.9, or later"
-    case .controlGroups: "use Linux 5.13 or later, and: modprobe nft_socket"
+    case .ownedTables: "use Linux 5.12 and nftables 1.0, or later"
+    case .controlGroups: "use Linux 5.13 and nftables 1.0, or later, and: modprobe nft_socket"
     case .tproxy: "modprobe -a nft_tproxy nft_fib_inet"
     case .conntrackZones: "use a kernel with CONFIG_NF_CONNTRACK_ZONES"
     case .dup: "modprobe -a nft_dup_ipv4 nft_dup_ipv6"

@@ -13,7 +13,7 @@ public final class Nftables {
     var made: UnsafeMutableRawPointer?
     let code = cl_nft_open(&made)
     guard let made else {
-      if code == -ENOENT { throw CaptureError("capturing needs nftables' library: apt install libnftables1") }
+      if code == -ENOENT { throw CaptureError("capturing needs nftables' library: install the package nftables") }
       throw CaptureError("open a netlink socket for nftables", code: -code)
     }
     context = made

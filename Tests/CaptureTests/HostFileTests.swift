@@ -16,6 +16,18 @@ import Testing
     #expect(ruleset.includes == ["/etc/nftables.d/*.nft"])
   }
 
+  @Test(arguments: [
+    ("target: default\n  services: ssh\n  ports: 15010/tcp 150/udp", false), ("target: ACCEPT", true),
+    ("services: ssh mesh-node", true), ("ports: 15000-15020/udp", true), ("source-ports: 15010/udp", false),
+    ("rich rules: \n\trule family=\"ipv4\" port port=\"15010\" protocol=\"udp\" accept", true),
+    ("rich rules: \n\trule port port=\"15010\" protocol=\"udp\" reject", false),
+    ("rich rules: \n\trule service name=\"mesh-node\" accept", true),
+  ]) func `a zone of firewalld admits a port by its target, services, ports or rules`(settings: String, admits: Bool) {
+    let zones = FirewalldZone.all(in: "public (active)\n  interfaces: eth0\n  \(settings)\n\ntrusted\n  target: ACCEPT\n")
+    #expect(zones.map(\.name) == ["public", "trusted"] && zones[0].interfaces == ["eth0"])
+    #expect(zones[0].admits(15010, .udp, services: ["mesh-node"]) == admits)
+  }
+
   @Test func `a table of the mesh without its end takes nothing with it`() {
     let bytes = Array((Self.mesh.dropLast(2) + Self.own).utf8)
     #expect(SavedRuleset(bytes).remainder == bytes)

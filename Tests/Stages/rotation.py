@@ -21,8 +21,9 @@ class Group:
     commits: tuple[str, ...] = ()
 
 
-# Each takes about six minutes or less.
+# Each takes about eight minutes or less.
 GROUPS: tuple[Group, ...] = (
+    Group("ansible", ("ansible",), lanes=2),
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),
     Group("clients", ("clients", "shared_limit"), ("--large=500000000", "--calls=1000"), lanes=2, modules=("grpc", "websockets"),
           tools=("unpacked-nginx", "wrk")),
@@ -32,11 +33,12 @@ GROUPS: tuple[Group, ...] = (
           tools=("unpacked-nginx", "unpacked-apache", "unpacked-caddy", "tomcat10-instance-create")),
     Group("hosts", ("package", "hosts", "host_limits", "replacement"), ("--workloads=200",)),
     Group("old-versions", ("healing", "upgrade_many"), lanes=2, commits=("e7aae30a",)),
+    Group("providers", ("providers", "authorities", "handover"), tools=("unpacked-nginx", "certbot", "lexicon")),
     # The case without traffic waits for ten minutes.
     Group("rollouts", ("releases_long", "trials_long"), ("-k", "not no_traffic"), lanes=2),
     Group("sites-long", ("sites_long",), ("--seed=1",), lanes=2),
     Group("slow-lines", ("slow_lines", "deployment")),
-    Group("systems", ("systems",)),
+    Group("systems", ("systems", "rpm", "oldest_libraries"), ("--whole",)),
     Group("verdicts", ("release_table", "trial_table"), lanes=2),
 )
 

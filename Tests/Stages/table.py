@@ -105,6 +105,7 @@ STAGES = [
     ring("problems", lanes=2),
     ring("explain", "explain_properties", "--seed=1"),
     ring("acme"),
+    ring("expose"),
     ring("trials", lanes=2),
     ring("sites", "sites", "sites_routing", "sites_istio"),
     ring("many-nodes", "many_nodes"),
@@ -119,6 +120,7 @@ STAGES = [
     ring("dual-stack", "dual_stack", "ipv6_only"),
     ring("moving-address", "moving_address"),
     ring("dashboard"),
+    ring("symbols", "symbols", "oldest_libraries"),
     ring("upgrade", "upgrade", "preparations", after=("earlier",)),
     # These judge how long failures last, and make load of their own.
     ring("chaos", "history", "chaos", lanes=2),

@@ -24,7 +24,8 @@ enum FirewallChecks {
 
   private static let capturePriority = -110
 
-  static func all(ports: MeshPorts) -> [CheckResult] {
+  /// - Parameter firewalld: its verdict, where it runs.
+  static func all(ports: MeshPorts, firewalld: CheckResult?) -> [CheckResult] {
     guard let text = try? ChildProcess.output(of: ["nft", "--json", "list", "chains"]),
       let json = text.split(separator: "\n").first(where: { $0.hasPrefix("{") }),
       let listing = try? JSONDecoder().decode(Listing.self, from: Data(json.utf8))
@@ -33,6 +34,7 @@ enum FirewallChecks {
     let problems =
       chains.compactMap { dropping($0, ports) ?? translating($0) } + orphaned(among: Set(chains.map(\.table)))
       + blockingCapture(chains)
+    if let firewalld { return [firewalld] + problems }
     return problems.isEmpty
       ? [.ok(.firewall, "no chain drops the node's ports by default, or precedes or stops capture")] : problems
   }

@@ -7,7 +7,7 @@ import Nodes
 /// Checks of the host, which need neither a cluster file nor a node.
 enum HostChecks {
   static func all(dataDirectory: String) -> [CheckResult] {
-    let others = [controlGroups, userNamespaces, nameServers, clock, conntrack, disk(at: dataDirectory)]
+    let others = [controlGroups, userNamespaces, SELinuxCheck.result, nameServers, clock, conntrack, disk(at: dataDirectory)]
     return captureFeatures + others.compactMap(\.self)
   }
 
@@ -18,8 +18,9 @@ enum HostChecks {
     for feature in CaptureFeature.allCases {
       switch feature.probe() {
       case .available: results.append(.ok(.kernel, "the kernel has \(feature.summary)"))
-      case .missing: results.append(.warning(.kernel, "the kernel lacks \(feature.summary)", why: why, fix: feature.remedy))
-      case .noLibrary: return [.warning(.kernel, "libnftables is missing", why: why, fix: "apt install libnftables1")]
+      case .missing:
+        results.append(.warning(.kernel, "the kernel or libnftables lacks \(feature.summary)", why: why, fix: feature.remedy))
+      case .noLibrary: return [.warning(.kernel, "libnftables is missing", why: why, fix: "install the package nftables")]
       case .unknown(let reason): return [.skipped(.kernel, "capture cannot be tried: \(reason)", fix: "run this as root")]
       }
     }
@@ -60,7 +61,7 @@ enum HostChecks {
     if cl_clock_is_synchronized() { return .ok(.clock, "the clock follows a time server") }
     return .warning(
       .clock, "the clock follows no time server", why: "nodes whose clocks drift apart refuse each other's new certificates",
-      fix: "apt install systemd-timesyncd, or chrony")
+      fix: "install chrony or systemd-timesyncd")
   }
 
   /// nil while connections are not tracked.

@@ -37,20 +37,24 @@ extension Command {
     let ports = token.map(MeshPorts.init(of:)) ?? MeshPorts()
     let address = (try? token?.sourceAddress()).flatMap { IPAddress($0) } ?? .any
     let peers = token?.peers ?? []
-    return HostChecks.all(dataDirectory: InstalledNode.stateDirectory) + FirewallChecks.all(ports: ports)
+    return HostChecks.all(dataDirectory: InstalledNode.stateDirectory)
+      + FirewallChecks.all(ports: ports, firewalld: FirewalldChecks()?.ofNode(at: address, ports))
       + NetworkChecks.freePorts(ports, at: address) + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
 
   private static func checkNode(_ arguments: Arguments) throws -> [CheckResult] {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
+    let (firewalld, address) = (FirewalldChecks(), node.ipAddresses.first ?? .any)
     var results =
-      HostChecks.all(dataDirectory: file.dataDirectory(of: node)) + FirewallChecks.all(ports: file.ports) + SavedFirewall.checks
+      HostChecks.all(dataDirectory: file.dataDirectory(of: node))
+      + FirewallChecks.all(ports: file.ports, firewalld: firewalld?.ofNode(at: address, file.ports)) + SavedFirewall.checks
     if !arguments.flag("pre") {
       let client = try AdminClient(arguments)
       do {
         let ofNode =
           try NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client)
+        results += try firewalld?.ofGateways(client.call(AdminAPI.status).listeners, ofNodeAt: address) ?? []
         return results + HardeningChecks.added(to: ContainerChecks.added(to: ofNode, client), client)
       } catch let failure as CommandFailure {
         let finding = String(failure.message.prefix { $0 != "\n" })

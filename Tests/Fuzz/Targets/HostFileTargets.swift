@@ -2,13 +2,14 @@ import FoundationEssentials
 
 @testable import Capture
 
-/// Any bytes as a saved firewall, keepalived.conf, a unit's options, and Docker's files and answers.
+/// Any bytes as a saved firewall, keepalived.conf, firewalld's zones, a unit's options, and Docker's files and answers.
 func fuzzHostFiles(_ bytes: [UInt8]) {
   let (ruleset, text) = (SavedRuleset(bytes), String(decoding: bytes, as: UTF8.self))
   promise(ruleset.meshTables.isEmpty == (ruleset.remainder == bytes), "only the mesh's tables are removed")
   promise(SavedRuleset(ruleset.remainder).meshTables.isEmpty, "one pass removes them all")
   _ = KeepalivedFile.virtualAddresses(in: text)
   _ = OptionsFile.arguments(ofLine: text)
+  _ = FirewalldZone.all(in: "a\n " + text).map { $0.admits(80, .tcp, services: ["http"]) }
   promise(
     OptionsFile.arguments(ofLine: OptionsFile.line("A", [text, "b"])) == [text, "b"], "options are read as they were written")
   if let selector = try? ContainerSelector(instance: text) {

@@ -40,7 +40,7 @@ def serve_a_captured_call(host):
 
 
 def test_checksums(release):
-    assert shell(f"cd {release}; sha256sum --check SHA256SUMS").stdout.count(": OK") == 3
+    assert shell(f"cd {release}; sha256sum --check SHA256SUMS").stdout.count(": OK") == 4
 
 
 def test_the_repository_and_prometheus(host, release):

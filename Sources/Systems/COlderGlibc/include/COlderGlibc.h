@@ -1,0 +1,1 @@
+// The linker alone uses this target. SwiftPM asks for a header.

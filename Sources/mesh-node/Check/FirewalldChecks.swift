@@ -1,0 +1,71 @@
+import Admin
+import Capture
+import Networking
+import Nodes
+import Primitives
+
+/// firewalld refuses by a last rule, which the check of the chains' policies does not see.
+struct FirewalldChecks {
+  private typealias Port = (number: UInt16, transport: FirewalldZone.Transport)
+
+  private let zones: [FirewalldZone]
+  /// What holds after a reload or a reboot.
+  private let permanentZones: [FirewalldZone]
+  private let defaultZone: String
+
+  private static let services: [UInt16: [String]] = [80: ["http"], 443: ["https"]]
+
+  /// nil where firewalld does not run, or does not answer this user.
+  init?() {
+    guard let listing = try? ChildProcess.output(of: ["firewall-cmd", "--list-all-zones"]),
+      let permanent = try? ChildProcess.output(of: ["firewall-cmd", "--permanent", "--list-all-zones"]),
+      let name = try? ChildProcess.output(of: ["firewall-cmd", "--get-default-zone"])
+    else { return nil }
+    (zones, permanentZones) = (FirewalldZone.all(in: listing), FirewalldZone.all(in: permanent))
+    defaultZone = String(name.prefix { !$0.isWhitespace })
+  }
+
+  func ofNode(at address: IPAddress, _ ports: MeshPorts) -> CheckResult {
+    let needed: [Port] = [(ports.mesh, .tcp), (ports.link, .tcp), (ports.link, .udp)]
+    return warning(about: needed, in: [zone(of: address)], why: "other nodes do not reach this one")
+      ?? .ok(.firewall, "firewalld admits the ports between nodes")
+  }
+
+  func ofGateways(_ listeners: [ListenerInfo], ofNodeAt own: IPAddress) -> [CheckResult] {
+    listeners.filter { ["gateway", "gateway-udp"].contains($0.kind) }.compactMap { listener in
+      guard let address = try? SocketAddress(parsing: listener.address), let port = address.port, let ip = address.ip,
+        !ip.isLoopback
+      else { return nil }
+      let names = ip.isUnspecified ? [zone(of: own)] + zones.filter { !$0.interfaces.isEmpty }.map(\.name) : [zone(of: ip)]
+      return warning(
+        about: [(port, listener.kind == "gateway" ? .tcp : .udp)], in: names, why: "clients do not reach the gateway there")
+    }
+  }
+
+  /// The remedy names ports. With a service of the package in a zone, firewalld would fail once the package is removed.
+  ///
+  /// - Parameter names: the zones of which one has to admit the ports; the remedy is for the first.
+  private func warning(about ports: [Port], in names: [String], why: String) -> CheckResult? {
+    func closed(in all: [FirewalldZone]) -> [String] {
+      let candidates = all.filter { names.contains($0.name) || $0.hasSources }
+      return ports.filter { port, transport in
+        !candidates.contains { $0.admits(port, transport, services: transport == .tcp ? Self.services[port] ?? [] : []) }
+      }.map { "\($0.number)/\($0.transport)" }
+    }
+    let now = closed(in: zones)
+    let found = now.isEmpty ? closed(in: permanentZones) : now
+    guard !found.isEmpty else { return nil }
+    let command = "firewall-cmd --zone=\(names[0]) \(found.map { "--add-port=\($0)" }.joined(separator: " "))"
+    return .warning(
+      .firewall,
+      "firewalld closes \(found.joined(separator: ", ")) in the zone \(names[0])\(now.isEmpty ? " at its next reload or start" : "")",
+      why: why, fix: (now.isEmpty ? "" : "\(command) && ") + "\(command) --permanent")
+  }
+
+  private func zone(of address: IPAddress) -> String {
+    let interface = ((try? RouteSocket().interfaces()) ?? []).first {
+      $0.addresses.contains { $0.block.address == address.bytes }
+    }
+    return zones.first { $0.interfaces.contains(interface?.name ?? "") }?.name ?? defaultZone
+  }
+}
