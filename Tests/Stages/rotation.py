@@ -21,7 +21,7 @@ class Group:
     commits: tuple[str, ...] = ()
 
 
-# Each takes about eight minutes or less.
+# Each takes about six minutes or less.
 GROUPS: tuple[Group, ...] = (
     Group("ansible", ("ansible",), lanes=2),
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),

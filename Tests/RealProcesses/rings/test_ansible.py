@@ -1,4 +1,7 @@
-"""The Ansible role over SSH, from bare hosts to Bookinfo. n3 has rpm and firewalld, and n5 is the control machine."""
+"""The Ansible role over SSH, from bare hosts to Bookinfo. n3 has rpm and firewalld, and n5 is the control machine.
+
+--whole adds an upgrade, a worker node and the refusals.
+"""
 
 import concurrent.futures
 import json
@@ -96,6 +99,7 @@ def test_a_fourth_host_is_added_while_the_first_is_off(lab):
     eventually(lambda: not lab.hosts[3].page_fault(REVIEWS), "n4 serves the page", 120)
 
 
+@pytest.mark.whole
 def test_an_upgrade_fails_no_page_and_a_downgrade_is_refused(lab):
     hosts, faults = lab.hosts[1:4], []
     before = [show(host, "MainPID") for host in hosts]
@@ -112,6 +116,7 @@ def test_an_upgrade_fails_no_page_and_a_downgrade_is_refused(lab):
         assert "has a newer version" in play(lab, 4, f"--limit {name}", "mesh", succeeds=False)[0]
 
 
+@pytest.mark.whole
 def test_a_worker_node_joins_and_a_closed_port_fails_the_run(lab):
     newcomer = lab.hosts[3]
     newcomer.run("systemctl stop mesh-bookinfo; apt-get purge -y mesh-node; systemctl start firewalld")
@@ -122,6 +127,7 @@ def test_a_worker_node_joins_and_a_closed_port_fails_the_run(lab):
     assert newcomer.ask("status")["allow"] == ["shop"]
 
 
+@pytest.mark.whole
 def test_no_second_cluster_is_founded(lab):
     newcomer = lab.hosts[3]
     newcomer.run("apt-get purge -y mesh-node")
