@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import BookinfoDemo
@@ -53,7 +54,7 @@ import Testing
   @Test func `errors keep the original's words and status`() throws {
     let refusing = try Self.server([.init(name: "ok", value: .double(0)), .init(name: "errmsg", value: .string("no"))])
     #expect(throws: RatingsDatabaseError.self) { try ratings(refusing.port).firstTwoRatings() }
-    let closed = try Listener(address: "127.0.0.1", port: 0).port
+    let closed = closedPort()
     let error = #expect(throws: RatingsDatabaseError.self) { try ratings(closed).firstTwoRatings() }
     #expect(error?.status == 500)
     #expect(error?.message == "could not connect to ratings database")
@@ -194,7 +195,7 @@ import Testing
 
   @Test func `a connect error is a 200, a query error a 500`() throws {
     let refusal = [0xFF, 0x15, 0x04] + Array("#28000Access denied".utf8)
-    let closed = try Listener(address: "127.0.0.1", port: 0).port
+    let closed = closedPort()
     let refusing = try Self.server([Self.packet(2, refusal)])
     for port in [closed, refusing.port] {
       let error = #expect(throws: RatingsDatabaseError.self) { try ratings(port).firstTwoRatings() }

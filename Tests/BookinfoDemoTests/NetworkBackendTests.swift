@@ -1,6 +1,7 @@
 import HTTPCodec
 import Primitives
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import BookinfoDemo
@@ -82,7 +83,7 @@ import Testing
   }
 
   @Test func `nobody listening is no answer, and a name without address either`() throws {
-    let port = try Listener(address: "127.0.0.1", port: 0).port
+    let port = closedPort()
     #expect(throws: CallError.self) { try backend().get(call("127.0.0.1", port: port)) }
     #expect(throws: CallError.unresolved(host: "no such name")) { try backend().get(call("no such name", port: 1)) }
   }

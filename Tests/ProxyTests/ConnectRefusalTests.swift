@@ -4,6 +4,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
+import TestSupport
 import Testing
 
 /// A CONNECT that comes to nothing: its client reads why, and the log says what was asked for.

@@ -6,6 +6,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite("Routes that lead back to their gateway") struct ForwardingLoopTests {

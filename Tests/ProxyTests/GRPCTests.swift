@@ -4,6 +4,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
+import TestSupport
 import Testing
 
 @Suite("gRPC", .serialized) struct GRPCTests {

@@ -5,6 +5,7 @@ import Protobuf
 import Proxy
 import SnapshotModel
 import Synchronization
+import TestSupport
 import Testing
 import Traffic
 

@@ -3,6 +3,7 @@ import Networking
 import Primitives
 import Proxy
 import SnapshotModel
+import TestSupport
 import Testing
 
 /// Istio's `preserveHttp1HeaderCase`, from a client on one node to an application on another and back.

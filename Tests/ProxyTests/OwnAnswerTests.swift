@@ -2,6 +2,7 @@ import HTTPCodec
 import Primitives
 import Proxy
 import SnapshotModel
+import TestSupport
 import Testing
 
 /// Answers that the mesh gives itself on a route carry what the route says of responses, as Envoy's do.

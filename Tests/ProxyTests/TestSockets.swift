@@ -259,12 +259,6 @@ func blocking<Result: Sendable>(_ body: @escaping @Sendable () -> Result) async 
   }
 }
 
-/// A port nobody listens on.
-func closedPort() -> UInt16 {
-  let origin = Origin { _, _ in }
-  return origin.port
-}
-
 func wallClockSeconds() -> Int {
   var time = timespec()
   clock_gettime(CLOCK_REALTIME, &time)

@@ -6,6 +6,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
+import TestSupport
 import Testing
 
 /// Peers that ask for no server name, as ztunnel does: the authority of CONNECT chooses the workload, and mTLS says who asks.
