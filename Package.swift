@@ -69,6 +69,7 @@ let package = Package(
     .target(name: "CLua", path: "Sources/Systems/CLua"),
     .target(name: "CRE2", path: "Sources/Systems/CRE2", linkerSettings: [re2]),
     systemLibrary("COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
+    // Only for the fuzz targets that compare our HTTP/2 with it.
     systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
     systemLibrary("CAres", pkgConfig: "libcares", apt: "libc-ares-dev"),
     systemLibrary("CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev"),
@@ -99,7 +100,7 @@ let package = Package(
     .target(name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + small),
     .target(name: "Sites", dependencies: ["Primitives", "SnapshotModel"], swiftSettings: pure + small),
 
-    .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec", "CNGHTTP2"], swiftSettings: strict),
+    .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec"], swiftSettings: strict),
 
     // Input and output.
     .target(name: "WebAssembly", swiftSettings: strict),
@@ -313,7 +314,7 @@ let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
   "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials", "ACME", "Sites",
-  "Controllers", "Problems",
+  "Controllers", "Problems", "CNGHTTP2",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

@@ -42,16 +42,19 @@ public struct HTTP2Error: Error, Hashable, Sendable, CustomStringConvertible {
     case tooManyControlFrames = "http2_too_many_control_frames"
     /// A header section in too many CONTINUATION frames (CVE-2024-28182).
     case tooManyContinuations = "http2_too_many_continuations"
-    /// The peer does not read the acknowledgements it provokes.
+    /// The peer does not read the acknowledgements and responses that it provokes.
     case tooManyAcknowledgements = "http2_too_many_acknowledgements"
-    /// The codec library gave up: memory, or a state it calls fatal.
-    case codecFailure = "http2_codec_failure"
+    /// The transport is gone.
+    case connectionLost = "http2_connection_lost"
   }
 
   public init(_ reason: Reason, code: HTTP2Code) {
     self.reason = reason
     self.code = code
   }
+
+  static func violation(_ code: HTTP2Code) -> HTTP2Error { HTTP2Error(.protocolViolation, code: code) }
+  static func flood(_ reason: Reason) -> HTTP2Error { HTTP2Error(reason, code: .enhanceYourCalm) }
 
   public var description: String { "\(reason.rawValue) (\(code))" }
 }

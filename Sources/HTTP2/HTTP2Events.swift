@@ -1,7 +1,7 @@
 import HTTPCodec
 
 /// The events of a session, for its connection. Called from within `receive`, `send` and `connectionLost`; the connection may act
-/// on the session from inside (respond, write, reset, …), but not call those three again.
+/// on the session from inside (respond, write, reset, …), but not call `receive` or `send` again.
 ///
 /// For each stream, in this order: one `requestArrived` or `requestRefused` (server), any number of interim and one final
 /// `responseArrived` (client), `dataArrived`s, one `messageEnded` unless the stream broke, one `streamClosed`. After

@@ -8,21 +8,21 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var streamWindow: Int32 = 256 * 1024
   /// Bytes of body a peer may send on all streams together. Bounds memory per connection.
   public var connectionWindow: Int32 = 1024 * 1024
-  /// Largest frame payload we accept, bytes: the minimum of RFC 9113, so that no frame holds others up for long.
-  public var frameBytes: UInt32 = 16 * 1024
-  /// Bytes of the HPACK table in each direction: the default of RFC 9113; more would pay off for few peers only.
-  public var tableBytes: UInt32 = 4096
+  /// Largest frame payload, bytes: the minimum of RFC 9113, so that no frame holds others up for long.
+  public static let frameBytes: Int = FrameHead.payloadBytesMax
   /// Decoded header section: bytes (name + value + 32 each, RFC 9113 6.5.2), fields, trailer bytes. Over it 431.
   public var message = MessageLimits()
-  /// Bytes of a header section that we send, uncompressed. It was bounded when it came in, and by what configuration adds; the
-  /// library's own 64 KiB would cut heads that every other part lets pass.
+  /// Bytes of a header section that we send, uncompressed. It was bounded when it came in, and by what configuration adds.
   public var sentHeadBytes = 1024 * 1024
-  /// CONTINUATION frames of one header section. 60 KiB fit into four frames; more are an attack (CVE-2024-28182).
+  /// Small CONTINUATION frames of one header section, and the whole frames that it may fill after its first. 60 KiB fit into four
+  /// frames; more are an attack (CVE-2024-28182).
   public var continuations = 8
   /// Streams that may be reset, by the peer or by its fault, in a burst; and per second after that. A stream that ends
   /// properly gives one back, so a peer that resets less than half of its streams never meets this limit.
   public var resetBurst = 200
   public var resetsPerSecond = 33
+  /// Streams that are refused without counting as resets, while the peer has not yet seen our limit. Envoy opens 1,024 at once.
+  public var refusalsBeforeSettings: Int = 1024
   /// Frames without work (see `tooManyControlFrames`) in a burst, and per second after that. Each request and each DATA
   /// frame we send gives ten back, as they justify WINDOW_UPDATE and PRIORITY frames.
   public var controlFrameBurst = 1000
@@ -37,7 +37,7 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var connectionSendBuffer = 1024 * 1024
   /// The reset after an early response waits for a round trip. Other nodes need no such care.
   public var delaysResetAfterResponse = true
-  /// Large responses take turns, behind the small ones. Otherwise a server follows the client's priorities, by default in order.
+  /// Large responses wait for the small ones. Otherwise all streams take turns.
   public var sharesBandwidth: Bool = false
   /// Keeps the unacknowledged data within a `FlightWindow`. For a connection that relays carry, whose buffers TCP does not see.
   public var limitsFlight: Bool = false

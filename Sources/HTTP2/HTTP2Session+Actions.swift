@@ -1,4 +1,3 @@
-import CNGHTTP2
 import HTTPCodec
 
 extension HTTP2Session {
@@ -8,205 +7,128 @@ extension HTTP2Session {
   ///
   /// The 101 that ends an upgrade is sent as the 200 of an extended CONNECT.
   public func respond(_ stream: HTTP2Stream, _ head: borrowing ResponseHead, ends: Bool) {
-    guard canAct(stream), role == .server else { return }
-    var status = head.status
-    if status == 101 {
-      guard stream.isExtendedConnect else { return reset(stream, .internalError) }
-      status = 200
-    }
-    if ends { stream.sendEnds = true }
-    submit(status, head.headers) { session, fields in
-      withUnsafePointer(to: Self.dataSource(stream)) { source in
-        nghttp2_submit_response(session, stream.id, fields.pointer, fields.count, ends ? nil : source)
-      }
-    }
+    guard canAct(stream), role == .server, !stream.state.hasSentHead else { return }
+    guard head.status != 101 || stream.state.isExtendedConnect else { return reset(stream, .internalError) }
+    guard canSend(head.headers) else { return queueReset(of: stream, .internalError) }
+    queue.add(status: head.status == 101 ? 200 : head.status, head.headers, stream: stream.id, ends: ends)
+    headQueued(stream, ends: ends)
   }
 
   /// Sends an interim response (RFC 9110 15.2) before the final one.
   public func interim(_ stream: HTTP2Stream, _ head: borrowing ResponseHead) {
-    guard canAct(stream), role == .server, head.isInterim else { return }
-    submit(head.status, head.headers) { session, fields in
-      nghttp2_submit_headers(session, Self.noFlags, stream.id, nil, fields.pointer, fields.count, nil)
-    }
-  }
-
-  private func submit(
-    _ status: Int, _ headers: borrowing HeaderBlock, _ call: (OpaquePointer?, FieldVector) -> Int32
-  ) {
-    Self.statusDigits.withUnsafeBufferPointer { digits in
-      headers.bytes.withUnsafeBufferPointer { bytes in
-        let at = min(max(status, 100), 999) * 3
-        fields.removeAll()
-        fields.add(":status", UnsafeBufferPointer(rebasing: digits[at..<(at + 3)]))
-        fields.add(headers, bytes)
-        check(call(session, fields))
-      }
-    }
-  }
-
-  /// The digits of every status, so that none has to be written out.
-  private static let statusDigits: [UInt8] = (0..<1000).flatMap { status in
-    [100, 10, 1].map { UInt8(truncatingIfNeeded: 0x30 + status / $0 % 10) }
+    guard canAct(stream), role == .server, head.isInterim, !stream.state.hasSentHead, canSend(head.headers) else { return }
+    queue.add(status: head.status, head.headers, stream: stream.id, ends: false)
   }
 
   // MARK: Client
 
   /// Streams that can be opened now, by the peer's limit.
   public var availableStreams: Int {
-    guard failure == nil, !isDraining, nghttp2_session_check_request_allowed(session) != 0 else { return 0 }
-    let allowed = nghttp2_session_get_remote_settings(session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS)
-    return max(0, Int(min(allowed, max(limits.concurrentStreams, Self.streamsBeforeSettings))) - live.count)
+    guard failure == nil, !isDraining, lastStream < .max else { return 0 }
+    return max(0, Int(min(peer.concurrentStreams, max(limits.concurrentStreams, Self.streamsWithoutLimit))) - streams.count)
   }
 
   /// What a client takes for the peer's limit when it names none: more would not be answered sooner.
-  private static let streamsBeforeSettings: UInt32 = 1024
+  private static let streamsWithoutLimit: UInt32 = 1024
 
   /// The peer takes extended CONNECT (RFC 8441), so requests with `wantsUpgrade` can be sent.
-  public var peerAllowsExtendedConnect: Bool {
-    nghttp2_session_get_remote_settings(session, NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL) == 1
-  }
+  public var peerAllowsExtendedConnect: Bool { peer.allowsExtendedConnect }
 
   /// Opens a stream with a request. With `ends`, it has no body; otherwise `write` and `end`.
   ///
-  /// CONNECT in authority-form is a plain CONNECT (RFC 9113 8.5). A request with `wantsUpgrade` becomes an extended CONNECT.
-  /// - Returns: nil when no stream can be opened now: see `availableStreams` and `peerAllowsExtendedConnect`.
+  /// - Returns: nil when no stream can be opened now (see `availableStreams` and `peerAllowsExtendedConnect`), and for a head
+  ///   that is too long.
   public func request(_ head: borrowing RequestHead, ends: Bool, owner: AnyObject? = nil) -> HTTP2Stream? {
-    guard role == .client, availableStreams > 0, !head.wantsUpgrade || peerAllowsExtendedConnect else { return nil }
-    let stream = open(id: 0)
-    stream.owner = owner
-    stream.method = head.method
-    stream.isAnnounced = true
-    stream.sendEnds = ends
-    if head.wantsUpgrade, let name = head.headers.value(.upgrade) { stream.upgrade = head.headers.copy(name) }
-    let id = head.headers.bytes.withUnsafeBufferPointer { bytes in
-      setRequestFields(head, bytes)
-      let context = Unmanaged.passUnretained(stream).toOpaque()
-      return withUnsafePointer(to: Self.dataSource(stream)) { source in
-        nghttp2_submit_request(session, nil, fields.pointer, fields.count, ends ? nil : source, context)
-      }
-    }
-    guard id > 0 else {
-      check(id)
-      stream.isAnnounced = false
-      close(stream, code: .internalError)
+    guard role == .client, availableStreams > 0, !head.wantsUpgrade || peerAllowsExtendedConnect, canSend(head.headers) else {
       return nil
     }
-    stream.id = id
+    let stream = open(lastStream == 0 ? 1 : lastStream + 2)
+    stream.owner = owner
+    (stream.state.method, stream.state.isAnnounced) = (head.method, true)
+    if head.wantsUpgrade, let name = head.headers.value(.upgrade) { stream.upgrade = head.headers.copy(name) }
+    queue.add(request: head, stream: stream.id, ends: ends)
+    headQueued(stream, ends: ends)
     controlFrames.give(Self.controlFramesPerWork)
     return stream
   }
 
-  private func setRequestFields(_ head: borrowing RequestHead, _ bytes: UnsafeBufferPointer<UInt8>) {
-    func value(_ range: Range<Int>) -> UnsafeBufferPointer<UInt8> { UnsafeBufferPointer(rebasing: bytes[range]) }
-    fields.removeAll()
-    if head.wantsUpgrade {
-      fields.add(":method", Self.bytes("CONNECT"))
-      if let name = head.headers.value(.upgrade) { fields.add(":protocol", value(name)) }
-    } else {
-      fields.add(":method", value(head.methodName))
-    }
-    if head.form != .authority {
-      fields.add(":scheme", value(head.scheme))
-      fields.add(":path", value(head.target))
-    }
-    fields.add(":authority", value(head.authority))
-    fields.add(head.headers, bytes)
-  }
-
-  private static func bytes(_ text: StaticString) -> UnsafeBufferPointer<UInt8> {
-    UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
-  }
-
   // MARK: Both
 
-  /// Queues body bytes. All of them are taken.
+  /// Whether a header section is within `HTTP2Limits.sentHeadBytes`.
+  public func canSend(_ headers: borrowing HeaderBlock) -> Bool {
+    headers.bytes.count <= limits.sentHeadBytes || headers.decodedBytes <= limits.sentHeadBytes
+  }
+
+  @inline(__always) private func headQueued(_ stream: HTTP2Stream, ends: Bool) {
+    stream.state.hasSentHead = true
+    if ends {
+      stream.state.sendEnds = true
+      discardPending(of: stream)
+      ending.append((stream.id, false))
+    } else if stream.pending > 0 {
+      giveTurn(to: stream)
+    } else if stream.state.sendEnds {
+      queueEnd(of: stream)
+    }
+  }
+
+  /// Queues body bytes, which wait for the head if that comes later. All of them are taken.
   ///
   /// - Returns: false when the writer should pause until `canWrite`.
   @discardableResult
   public func write(_ stream: HTTP2Stream, _ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
-    guard canAct(stream), !stream.sendEnds else { return true }
-    if !bytes.isEmpty {
-      stream.sendBuffer.append(bytes.span)
-      bufferedBytes += bytes.count
-      stream.hasBody = true
-      if stream.pending >= limits.frameBytes, !stream.isBulk, limits.sharesBandwidth, role == .server {
-        stream.isBulk = true
-        _ = SessionOptions.letTakeTurns(stream.id, in: session, isBulk: true)
-      }
-      resume(stream)
-    }
+    guard canAct(stream), !stream.state.sendEnds else { return true }
+    stream.sendBuffer.append(bytes.span)
+    guard stream.pending > 0 else { return true }
+    bufferedBytes += bytes.count
+    stream.state.hasBody = true
+    if stream.pending >= FrameHead.payloadBytesMax, limits.sharesBandwidth, role == .server { stream.state.isBulk = true }
+    giveTurn(to: stream)
     let mayGoOn = stream.pending < limits.streamSendBuffer && bufferedBytes < limits.connectionSendBuffer
-    if !mayGoOn { stream.isPaused = true }
+    if !mayGoOn { stream.state.isPaused = true }
     return mayGoOn
   }
 
   /// Ends our side of the stream, after what was written.
   public func end(_ stream: HTTP2Stream, trailers: HeaderBlock? = nil) {
-    guard canAct(stream), !stream.sendEnds else { return }
-    stream.sendEnds = true
-    stream.sendTrailers = trailers
-    resume(stream)
-  }
-
-  private func resume(_ stream: HTTP2Stream) {
-    guard stream.isDeferred else { return }
-    stream.isDeferred = false
-    check(nghttp2_session_resume_data(session, stream.id))
+    guard canAct(stream), !stream.state.sendEnds else { return }
+    stream.state.sendEnds = true
+    if let trailers, HPACKEncoder.sendsAny(of: trailers) { stream.sendTrailers = trailers }
+    if stream.pending == 0, stream.state.hasSentHead { queueEnd(of: stream) }
   }
 
   /// Breaks the stream off. No event comes for it any more, and it must not be used again.
   public func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
-    guard canAct(stream) else { return }
-    stream.isDetached = true
-    stream.owner = nil
-    giveBack(stream)
-    check(nghttp2_submit_rst_stream(session, Self.noFlags, stream.id, code.rawValue))
+    if detach(stream) { queueReset(of: stream, code) }
   }
 
   /// Breaks a message off that is not whole. What the peer has room for now still goes out before the reset; otherwise as `reset`.
   public func cut(_ stream: HTTP2Stream, _ code: HTTP2Code) {
-    guard canAct(stream) else { return }
-    stream.isDetached = true
-    stream.isCut = true
-    stream.owner = nil
-    giveBack(stream)
-    cutStreams.append((stream.id, code))
+    if detach(stream) { cutStreams.append((stream.id, code)) }
   }
 
-  /// Resets the cut streams, once nothing more of them can be sent; false when there are none.
-  func resetCut() -> Bool {
-    guard failure == nil, !cutStreams.isEmpty else { return false }
-    for (id, code) in cutStreams where stream(id) != nil {
-      check(nghttp2_submit_rst_stream(session, Self.noFlags, id, code.rawValue))
-    }
-    cutStreams.removeAll(keepingCapacity: true)
+  private func detach(_ stream: HTTP2Stream) -> Bool {
+    guard failure == nil, !stream.state.isDetached else { return false }
+    stream.state.isDetached = true
+    stream.owner = nil
+    giveBack(stream)
     return true
   }
 
   /// Gives `count` delivered body bytes back: the peer may send as many more on the stream.
   public func consumed(_ stream: HTTP2Stream, _ count: Int) {
     guard canAct(stream), count > 0 else { return }
-    let given = min(count, stream.unconsumed)
-    stream.unconsumed -= given
-    if stream.withheld >= given {
-      stream.withheld -= given
-      check(nghttp2_session_consume(session, stream.id, given))
-    } else {
-      giveBack(stream)
-      check(nghttp2_session_consume_stream(session, stream.id, given))
-    }
+    let given = min(count, stream.state.unconsumed)
+    let withheld = min(given, stream.state.withheld)
+    stream.state.unconsumed -= given
+    stream.state.withheld -= withheld
+    releaseConnectionWindow(withheld)
+    releaseWindow(of: stream, given)
   }
 
   /// Asks for a sign of life; `pongReceived` brings the payload back.
   public func ping(_ payload: UInt64) {
-    guard failure == nil, payload != Self.shutdownPing else { return }
-    submitPing(payload)
-  }
-
-  private func submitPing(_ payload: UInt64) {
-    withUnsafeBytes(of: payload.bigEndian) { bytes in
-      check(nghttp2_submit_ping(session, Self.noFlags, bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)))
-    }
+    if failure == nil, payload != Ping.shutdown { queue.add(ping: payload) }
   }
 
   /// Ends the connection without losing a request (RFC 9113 6.8). A server first announces it, and names the last stream it
@@ -214,37 +136,23 @@ extension HTTP2Session {
   /// `isFinished` becomes true when the last stream has ended.
   public func shutDown() {
     guard failure == nil, shutdown == .none else { return }
-    isDraining = true
     if role == .client { return finishShutdown() }
-    shutdown = .announced
-    check(nghttp2_submit_shutdown_notice(session))
-    submitPing(Self.shutdownPing)
+    (isDraining, shutdown) = (true, .announced)
+    queue.add(goAway: .noError, lastStream: .max)
+    queue.add(ping: Ping.shutdown)
   }
 
   /// The second step of `shutDown`, for a caller that does not want to wait for the peer.
   public func finishShutdown() {
     guard failure == nil, shutdown != .final else { return }
-    isDraining = true
-    shutdown = .final
-    let last = nghttp2_session_get_last_proc_stream_id(session)
-    check(nghttp2_submit_goaway(session, Self.noFlags, last, HTTP2Code.noError.rawValue, nil, 0))
+    (isDraining, shutdown) = (true, .final)
+    queue.add(goAway: .noError, lastStream: role == .server ? lastStream : 0)
   }
 
   /// Ends the connection at once with `code`.
-  public func abort(_ code: HTTP2Code) {
-    guard failure == nil else { return }
-    fail(.protocolViolation, code)
-  }
+  public func abort(_ code: HTTP2Code) { fail(.violation(code)) }
 
-  static let shutdownPing: UInt64 = 0x6D65_7368_2D67_6F21
-  static let controlFramesPerWork = 10.0
-
-  private func canAct(_ stream: HTTP2Stream) -> Bool { failure == nil && !stream.isDetached }
-
-  private static func dataSource(_ stream: HTTP2Stream) -> nghttp2_data_provider {
-    var provider = nghttp2_data_provider()
-    provider.source.ptr = Unmanaged.passUnretained(stream).toOpaque()
-    provider.read_callback = Callbacks.readData
-    return provider
+  @inline(__always) private func canAct(_ stream: HTTP2Stream) -> Bool {
+    failure == nil && !stream.state.isDetached && stream.state.resetCode == nil
   }
 }

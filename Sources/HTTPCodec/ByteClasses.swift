@@ -119,8 +119,8 @@ extension [UInt8] {
     }
   }
 
-  mutating func append(_ text: StaticString) {
-    text.withUTF8Buffer { unsafe append(contentsOf: $0) }
+  @inline(__always) mutating func append(_ text: StaticString) {
+    append(atMost: text.utf8CodeUnitCount) { $0.write(text) }
   }
 }
 
@@ -158,6 +158,19 @@ extension Span<UInt8> {
       at &+= 8
     }
     while at < count, self[at] >= limit { at &+= 1 }
+    return at
+  }
+
+  /// The first index from `start` on of a colon, a blank or a byte below it; else the count.
+  @inline(__always) func firstColonOrBlank(from start: Int) -> Int {
+    var at = start
+    while at <= count &- 8 {
+      let word = word(at: at)
+      let marks = Self.marks(word, below: 0x21) | Self.marks(word ^ (Self.ones &* 0x3A), below: 1)
+      if marks != 0 { return at &+ marks.trailingZeroBitCount >> 3 }
+      at &+= 8
+    }
+    while at < count, self[at] > 0x20, self[at] != 0x3A { at &+= 1 }
     return at
   }
 

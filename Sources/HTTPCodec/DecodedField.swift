@@ -3,25 +3,18 @@ import Primitives
 // Fields as an HPACK decoder delivers them: a name and a value without a line around them (RFC 9113 8.2).
 
 extension HeaderBlock {
-  /// Appends one decoded field as a line ready for HTTP/1, after checking it by RFC 9113 8.2.1: a lower-case token as
-  /// name, and a value without control bytes or blanks at its ends.
-  ///
-  /// - Returns: the known id of the field.
-  @discardableResult
-  mutating func addDecoded(
-    name: Span<UInt8>, value: Span<UInt8>, limits: MessageLimits, allowUnderscores: Bool
-  ) throws(MessageError) -> KnownHeader {
-    let known: KnownHeader
-    let hash: UInt32
-    if let found = KnownHeaderTable.shared.find(exactly: name) {
-      (known, hash) = found
-    } else {
-      known = .other
-      hash = try Self.checkedHash(name, allowUnderscores: allowUnderscores)
+  /// Appends one decoded field as a line ready for HTTP/1, unless it is malformed (RFC 9113 8.2).
+  @inline(__always) mutating func addDecoded(
+    _ field: CheckedField, name: Span<UInt8>, value: Span<UInt8>, limits: MessageLimits, allowUnderscores: Bool
+  ) throws(MessageError) {
+    if field.kind != .regular {
+      guard field.kind == .withUnderscore else { throw MessageError(.malformedFieldName) }
+      guard allowUnderscores else { throw MessageError(.underscoreInName) }
     }
-    try Self.checkDecoded(value)
+    guard field.hasValidValue else { throw MessageError(.malformedFieldValue) }
+    try Self.checkConnectionSpecific(field.known, value)
     // Browsers send every cookie apart: all of them are one field, which the bytes of the head bound.
-    guard fields.count < limits.fields || known == .cookie && mayContain(.cookie) else {
+    guard fields.count < limits.fields || field.known == .cookie && mayContain(.cookie) else {
       throw MessageError(.tooManyFields, status: 431)
     }
     let start = bytes.count
@@ -29,34 +22,13 @@ extension HeaderBlock {
     let valueStart = start + name.count + 2
     append(
       HeaderField(
-        line: start..<bytes.count, nameLength: name.count, value: valueStart..<(bytes.count - 2), known: known, hash: hash))
-    return known
+        line: start..<bytes.count, nameLength: name.count, value: valueStart..<(bytes.count - 2), known: field.known,
+        hash: field.hash))
   }
-
-  @inline(__always) private static func checkedHash(_ name: Span<UInt8>, allowUnderscores: Bool) throws(MessageError) -> UInt32
-  {
-    guard !name.isEmpty, name.count <= Int(UInt16.max) else { throw MessageError(.malformedFieldName) }
-    var hash = HeaderName.hashSeed
-    for i in name.indices {
-      let byte = name[i]
-      // A token, and in lower case already (RFC 9113 8.2.1).
-      guard byte == ByteClass.lowercasedToken[Int(byte)], byte != 0 else { throw MessageError(.malformedFieldName) }
-      if byte == 0x5F, !allowUnderscores { throw MessageError(.underscoreInName) }
-      hash = HeaderName.hashed(hash, byte)
-    }
-    return hash
-  }
-
-  static func checkDecoded(_ value: Span<UInt8>) throws(MessageError) {
-    guard isFieldValue(value) else { throw MessageError(.malformedFieldValue) }
-    guard let last = value.indices.last else { return }
-    guard !isBlank(value[0]), !isBlank(value[last]) else { throw MessageError(.malformedFieldValue) }
-  }
-
-  private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
 
   /// RFC 9113 8.2.2: what concerns one HTTP/1 connection makes an HTTP/2 message malformed.
-  static func checkConnectionSpecific(_ known: KnownHeader, _ value: Span<UInt8>) throws(MessageError) {
+  @inline(__always) private static func checkConnectionSpecific(_ known: KnownHeader, _ value: Span<UInt8>) throws(MessageError)
+  {
     switch known {
     case .connection, .keepAlive, .proxyConnection, .transferEncoding, .upgrade:
       throw MessageError(.connectionSpecificField)

@@ -16,32 +16,37 @@ extension HeaderBlock {
       if line[at] == 0x0D { return }
       guard fields.count < limit else { throw MessageError(.tooManyFields, status: 431) }
       let nameStart = at
-      var hash = HeaderName.hashSeed
-      var byte: UInt8 = 0
-      while at < end {
-        byte = line[at]
-        let lowercased = ByteClass.lowercasedToken[Int(byte)]
-        if lowercased == 0 { break }
-        hash = HeaderName.hashed(hash, lowercased)
-        at += 1
-      }
+      at = line.firstColonOrBlank(from: at)
       guard at < end else { throw MessageError(.malformedFieldLine) }
-      guard byte == 0x3A else { throw MessageError(.malformedFieldName) }
-      let nameEnd = at
-      if !allowUnderscores, Bytes.contains(line.extracting(nameStart..<nameEnd), 0x5F) {
-        throw MessageError(.underscoreInName)
+      guard line[at] == 0x3A else { throw MessageError(.malformedFieldName) }
+      let name = line.extracting(nameStart..<at)
+      let (known, hash): (KnownHeader, UInt32)
+      if let found = names.find(name, ignoring: 0x20) {
+        (known, hash) = found
+      } else {
+        (known, hash) = (.other, try Self.checkedHash(of: name, allowUnderscores: allowUnderscores))
       }
-      guard nameEnd > nameStart, nameEnd - nameStart <= Int(UInt16.max) else { throw MessageError(.malformedFieldName) }
       at += 1
       let rawStart = at
       at = line.firstNonValue(from: at, to: end)
       guard at + 1 < end, line[at] == 0x0D, line[at + 1] == 0x0A else { throw MessageError(.malformedFieldValue) }
       let value = (rawStart..<at).trimmingBlanks(in: line)
       at += 2
-      let known = names.find(line.extracting(nameStart..<nameEnd), hash: hash)
-      append(
-        HeaderField(line: nameStart..<at, nameLength: nameEnd - nameStart, value: value, known: known, hash: hash))
+      append(HeaderField(line: nameStart..<at, nameLength: name.count, value: value, known: known, hash: hash))
     }
+  }
+
+  @inline(__always) private static func checkedHash(of name: Span<UInt8>, allowUnderscores: Bool) throws(MessageError) -> UInt32
+  {
+    var hash = HeaderName.hashSeed
+    for i in name.indices {
+      let lowercased = ByteClass.lowercasedToken[Int(name[i])]
+      guard lowercased != 0 else { throw MessageError(.malformedFieldName) }
+      hash = HeaderName.hashed(hash, lowercased)
+    }
+    if !allowUnderscores, Bytes.contains(name, 0x5F) { throw MessageError(.underscoreInName) }
+    guard !name.isEmpty, name.count <= Int(UInt16.max) else { throw MessageError(.malformedFieldName) }
+    return hash
   }
 
   /// Reads the framing fields of RFC 9112 6, more strictly: both, repeated or odd ones are an error, never a choice.
@@ -115,7 +120,7 @@ extension HeaderBlock {
           options.upgrade = true
         } else {
           guard Bytes.isToken(name) else { throw MessageError(.malformedConnection) }
-          switch KnownHeaderTable.shared.find(name, hash: HeaderName.hash(name)) {
+          switch KnownHeaderTable.shared.find(name, ignoring: 0x20)?.known ?? .other {
           case .contentLength, .transferEncoding, .host: throw MessageError(.framingNominated)
           default: break
           }

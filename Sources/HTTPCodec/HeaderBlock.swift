@@ -37,7 +37,7 @@ public struct HeaderBlock: Sendable {
   /// Grows by `append` only, which notes what is known of the field.
   public internal(set) var fields: [HeaderField] = []
   /// The known names that were ever appended: a quick no for the many that most messages do not have.
-  private var appended = KnownHeaders()
+  @usableFromInline var appended = KnownHeaders()
 
   public init() {}
 
@@ -59,9 +59,9 @@ public struct HeaderBlock: Sendable {
   }
 
   /// False: no such field is here. True: one is, or was removed.
-  @inline(__always) func mayContain(_ known: KnownHeader) -> Bool { appended.contains(known) }
+  @inlinable @inline(__always) func mayContain(_ known: KnownHeader) -> Bool { appended.contains(known) }
   /// False when none of these fields was ever there: known without looking at one.
-  @inline(__always) public func mayContain(anyOf known: KnownHeaders) -> Bool { appended.intersects(known) }
+  @inlinable @inline(__always) public func mayContain(anyOf known: KnownHeaders) -> Bool { appended.intersects(known) }
 
   /// The names were written as an HTTP/1 peer wrote them, and the framing fields of the proxy get their usual capitals, too.
   /// Kept as the bit of the field that carries spellings, which costs other messages nothing.
@@ -69,8 +69,12 @@ public struct HeaderBlock: Sendable {
   mutating func noteRespelled() { appended.insert(.headerCase) }
 
   /// The first value of a known field, or nil.
-  public func value(_ known: KnownHeader) -> Range<Int>? {
-    guard mayContain(known) else { return nil }
+  @inlinable @inline(__always) public func value(_ known: KnownHeader) -> Range<Int>? {
+    mayContain(known) ? Self.firstValue(known, in: fields) : nil
+  }
+
+  /// Apart from the block, so that a caller counts no reference to its bytes.
+  @usableFromInline static func firstValue(_ known: KnownHeader, in fields: [HeaderField]) -> Range<Int>? {
     for field in fields where field.known == known && !field.isRemoved { return field.value }
     return nil
   }
@@ -83,7 +87,7 @@ public struct HeaderBlock: Sendable {
     return nil
   }
 
-  public func contains(_ known: KnownHeader) -> Bool { value(known) != nil }
+  @inlinable @inline(__always) public func contains(_ known: KnownHeader) -> Bool { value(known) != nil }
 
   /// All values of a known field in one list (RFC 9110 5.3); empty values are left out.
   public func joined(_ known: KnownHeader) -> [UInt8] {

@@ -112,7 +112,7 @@ public struct HeaderName: Hashable, Sendable {
     }
     prefix = bytes + [0x3A, 0x20]
     hash = Self.hash(bytes.span)
-    known = KnownHeaderTable.shared.find(bytes.span, hash: hash)
+    known = KnownHeaderTable.shared.find(bytes.span, ignoring: 0)?.known ?? .other
   }
 
   public init?(_ known: KnownHeader) { self.init(known.name) }
@@ -154,7 +154,7 @@ public struct HeaderLine: Hashable, Sendable {
 
 /// A set of known names, of which there are at most 64.
 public struct KnownHeaders: Hashable, Sendable {
-  private var bits: UInt64 = 0
+  @usableFromInline var bits: UInt64 = 0
 
   public init() {}
 
@@ -167,11 +167,11 @@ public struct KnownHeaders: Hashable, Sendable {
     if name != .other { bits |= 1 &<< UInt64(name.rawValue) }
   }
 
-  @inline(__always) func contains(_ name: KnownHeader) -> Bool { bits & (1 &<< UInt64(name.rawValue)) != 0 }
-  @inline(__always) func intersects(_ names: KnownHeaders) -> Bool { bits & names.bits != 0 }
+  @inlinable @inline(__always) func contains(_ name: KnownHeader) -> Bool { bits & (1 &<< UInt64(name.rawValue)) != 0 }
+  @inlinable @inline(__always) func intersects(_ names: KnownHeaders) -> Bool { bits & names.bits != 0 }
 }
 
-/// Finds the known id of a name by hash, in a table of 256 slots with linear probing.
+/// Finds the known id of a name in a table of 256 slots with linear probing. A slot is chosen by three bytes of the name.
 struct KnownHeaderTable: Sendable {
   static let shared = KnownHeaderTable()
   private static let nameBytes = 64
@@ -182,8 +182,6 @@ struct KnownHeaderTable: Sendable {
     var length: UInt8 = 0
   }
   private var slots = [Slot](repeating: Slot(), count: 256)
-  /// The same by `shape(of:)`, which reads three bytes of a name where the hash reads all.
-  private var shapes = [Slot](repeating: Slot(), count: 256)
   /// The names, each at 64 times its raw value.
   private var names: [UInt8]
 
@@ -191,51 +189,38 @@ struct KnownHeaderTable: Sendable {
     names = Array(repeating: 0, count: KnownHeader.allCases.count * Self.nameBytes)
     for known in KnownHeader.allCases where known != .other {
       let name = Array(known.name.utf8.prefix(Self.nameBytes))
-      let hash = HeaderName.hash(name.span)
-      var slot = Self.slot(of: hash)
-      while slots[slot].known != .other { slot = (slot + 1) & 255 }
-      slots[slot] = Slot(hash: hash, known: known, length: UInt8(truncatingIfNeeded: name.count))
-      var shape = Self.shape(of: name.span)
-      while shapes[shape].known != .other { shape = (shape + 1) & 255 }
-      shapes[shape] = slots[slot]
+      var place = Self.place(of: name.span)
+      while slots[place].known != .other { place = (place + 1) & 255 }
+      slots[place] = Slot(hash: HeaderName.hash(name.span), known: known, length: UInt8(truncatingIfNeeded: name.count))
       for (index, byte) in name.enumerated() { names[Int(known.rawValue) * Self.nameBytes + index] = byte }
     }
   }
 
-  private static func slot(of hash: UInt32) -> Int { Int((hash ^ (hash >> 16) ^ (hash >> 8)) & 255) }
-
+  /// The same in upper and lower case.
+  ///
   /// - Parameter name: not empty.
-  @inline(__always) private static func shape(of name: Span<UInt8>) -> Int {
-    (name.count &* 29 &+ Int(name[name.count &- 1]) &* 7 &+ Int(name[name.count >> 1]) &* 3 &+ Int(name[0])) & 255
+  @inline(__always) private static func place(of name: Span<UInt8>) -> Int {
+    let (first, middle, last) = (name[0] | 0x20, name[name.count >> 1] | 0x20, name[name.count &- 1] | 0x20)
+    return (name.count &* 29 &+ Int(last) &* 7 &+ Int(middle) &* 3 &+ Int(first)) & 255
   }
 
-  /// The known name that has exactly these bytes, which may be any. So they are a lower-case token without an underscore.
-  @inline(__always) func find(exactly name: Span<UInt8>) -> (known: KnownHeader, hash: UInt32)? {
+  /// A name that is found is a token without an underscore, so it needs no further check.
+  ///
+  /// - Parameter bits: 0, or 0x20 to ignore case. Known names are letters, digits and hyphens, so with 0x20 the name must have no
+  ///   control byte.
+  @inline(__always) func find(_ name: Span<UInt8>, ignoring bits: UInt8) -> (known: KnownHeader, hash: UInt32)? {
     guard !name.isEmpty else { return nil }
-    var shape = Self.shape(of: name)
+    var place = Self.place(of: name)
     while true {
-      let slot = shapes[shape]
+      let slot = slots[place]
       if slot.known == .other { return nil }
       if Int(slot.length) == name.count {
         let start = Int(slot.known.rawValue) * Self.nameBytes
-        if Bytes.equal(name, names.span.extracting(start..<(start + name.count)), ignoring: 0) {
+        if Bytes.equal(name, names.span.extracting(start..<(start + name.count)), ignoring: bits) {
           return (slot.known, slot.hash)
         }
       }
-      shape = (shape + 1) & 255
+      place = (place + 1) & 255
     }
-  }
-
-  func find(_ name: Span<UInt8>, hash: UInt32) -> KnownHeader {
-    var slot = Self.slot(of: hash)
-    while slots[slot].known != .other {
-      if slots[slot].hash == hash, Int(slots[slot].length) == name.count {
-        let start = Int(slots[slot].known.rawValue) * Self.nameBytes
-        // Both are tokens, and known names are letters, digits and hyphens: one bit tells upper from lower case.
-        if Bytes.equal(name, names.span.extracting(start..<(start + name.count)), ignoring: 0x20) { return slots[slot].known }
-      }
-      slot = (slot + 1) & 255
-    }
-    return .other
   }
 }

@@ -3,16 +3,13 @@ import Primitives
 /// Builds a canonical request head from the decoded fields of an HTTP/2 request (RFC 9113 8.3.1), by the rules that
 /// `RequestParser` keeps for HTTP/1.
 ///
-/// One value serves one connection: field sections never interleave. Call `begin`, `add` for each field, `finish`.
+/// One value serves one connection: field sections never interleave. Call `decode`, or `begin` and `add` for each field; then `finish`.
 ///
 /// An extended CONNECT (RFC 8441) becomes what HTTP/1 calls an upgrade: method GET, `wantsUpgrade`, an `Upgrade` field
 /// with the protocol. A plain CONNECT has authority-form. A length that is not announced is `.chunked`.
 public struct RequestFields: Sendable {
-  private enum Pseudo: Int {
-    case method, scheme, authority, path, protocolName
-  }
-
   private let parser: RequestParser
+  /// The values of the pseudo-fields, by their kind.
   private var pseudo = InlineArray<5, Range<Int>?>(repeating: nil)
   private var sawRegularField = false
   private var crumbs = CookieCrumbs()
@@ -28,50 +25,38 @@ public struct RequestFields: Sendable {
     size = DecodedSize()
   }
 
+  /// Begins a head with the fields of a header block.
+  public mutating func decode(
+    _ block: Span<UInt8>, with decoder: inout HPACKDecoder, into head: inout RequestHead
+  ) throws(HPACKError) -> SectionRefusal? {
+    begin(&head)
+    return try decoder.decodeSection(block) { field, name, value throws(MessageError) in try add(field, name, value, &head) }
+  }
+
   /// - Throws: `MessageError`. `isMalformedHTTP2` tells a stream error from a request to be answered with its status.
-  public mutating func add(
-    name: Span<UInt8>, value: Span<UInt8>, to head: inout RequestHead
+  public mutating func add(name: Span<UInt8>, value: Span<UInt8>, to head: inout RequestHead) throws(MessageError) {
+    try add(CheckedField(name: name, value: value), name, value, &head)
+  }
+
+  @inline(__always) private mutating func add(
+    _ field: CheckedField, _ name: Span<UInt8>, _ value: Span<UInt8>, _ head: inout RequestHead
   ) throws(MessageError) {
     try size.count(name: name.count, value: value.count, limit: parser.options.limits.headBytes)
-    if name.count > 0, name[0] == 0x3A { return try addPseudo(name, value, &head) }
+    if field.kind.isPseudo {
+      let place = Int(field.kind.rawValue)
+      guard !sawRegularField, place < pseudo.count, pseudo[place] == nil, !value.isEmpty else {
+        throw MessageError(.malformedPseudoHeader)
+      }
+      guard field.hasValidValue else { throw MessageError(.malformedFieldValue) }
+      return pseudo[place] = head.headers.append(value)
+    }
     sawRegularField = true
-    let known = try head.headers.addDecoded(
-      name: name, value: value, limits: parser.options.limits, allowUnderscores: parser.options.underscores != .reject)
-    switch known {
-    case .connection, .keepAlive, .proxyConnection, .transferEncoding, .upgrade, .te:
-      try HeaderBlock.checkConnectionSpecific(known, value)
-    case .cookie: crumbs.add(to: &head.headers)
-    default: break
-    }
+    try head.headers.addDecoded(
+      field, name: name, value: value, limits: parser.options.limits, allowUnderscores: parser.options.underscores != .reject)
+    if field.known == .cookie { crumbs.add(to: &head.headers) }
   }
 
-  private mutating func addPseudo(
-    _ name: Span<UInt8>, _ value: Span<UInt8>, _ head: inout RequestHead
-  ) throws(MessageError) {
-    guard !sawRegularField, let kind = Self.pseudo(name), pseudo[kind.rawValue] == nil else {
-      throw MessageError(.malformedPseudoHeader)
-    }
-    try HeaderBlock.checkDecoded(value)
-    pseudo[kind.rawValue] = head.headers.append(value)
-  }
-
-  private static func pseudo(_ name: Span<UInt8>) -> Pseudo? {
-    switch name.count {
-    case 5: isExactly(name, ":path") ? .path : nil
-    case 7:
-      if isExactly(name, ":method") { .method } else if isExactly(name, ":scheme") { .scheme } else { nil }
-    case 9: isExactly(name, ":protocol") ? .protocolName : nil
-    case 10: isExactly(name, ":authority") ? .authority : nil
-    default: nil
-    }
-  }
-
-  private static func isExactly(_ name: Span<UInt8>, _ text: StaticString) -> Bool {
-    text.withUTF8Buffer { other in
-      for i in name.indices where unsafe name[i] != other[i] { return false }
-      return true
-    }
-  }
+  private subscript(kind: CheckedField.Kind) -> Range<Int>? { pseudo[Int(kind.rawValue)] }
 
   /// Settles target, authority and framing once the section is complete.
   ///
@@ -86,7 +71,7 @@ public struct RequestFields: Sendable {
     head.receivedBytes = size.bytes
     try settleMethod(&head)
     let host = try soleAuthority(head)
-    let extended = pseudo[Pseudo.protocolName.rawValue]
+    let extended = self[.protocolName]
     if head.method == .connect, extended == nil {
       try settleConnect(&head, host)
     } else {
@@ -99,12 +84,12 @@ public struct RequestFields: Sendable {
   }
 
   private func settleMethod(_ head: inout RequestHead) throws(MessageError) {
-    guard let name = pseudo[Pseudo.method.rawValue] else { throw MessageError(.malformedPseudoHeader) }
+    guard let name = self[.method] else { throw MessageError(.malformedPseudoHeader) }
     let text = head.headers.bytes
     guard name.count <= 32, Bytes.isToken(text.span.extracting(name)) else { throw MessageError(.malformedPseudoHeader) }
     head.methodName = name
     head.method = HTTPMethod(text.span.extracting(name))
-    guard pseudo[Pseudo.protocolName.rawValue] == nil || head.method == .connect else {
+    guard self[.protocolName] == nil || head.method == .connect else {
       throw MessageError(.malformedPseudoHeader)
     }
   }
@@ -117,7 +102,7 @@ public struct RequestFields: Sendable {
       host = field.value
     }
     let text = head.headers.bytes
-    guard let authority = pseudo[Pseudo.authority.rawValue] else {
+    guard let authority = self[.authority] else {
       guard let host, head.method != .connect else { throw MessageError(.missingHost) }
       return host
     }
@@ -129,7 +114,7 @@ public struct RequestFields: Sendable {
 
   /// RFC 9113 8.5: CONNECT has an authority with a port, and neither scheme nor path.
   private func settleConnect(_ head: inout RequestHead, _ authority: Range<Int>) throws(MessageError) {
-    guard pseudo[Pseudo.scheme.rawValue] == nil, pseudo[Pseudo.path.rawValue] == nil else {
+    guard self[.scheme] == nil, self[.path] == nil else {
       throw MessageError(.malformedPseudoHeader)
     }
     if head.headers.contains(.contentLength) { throw MessageError(.upgradeWithBody) }
@@ -142,7 +127,7 @@ public struct RequestFields: Sendable {
   }
 
   private func settleTarget(_ head: inout RequestHead, _ authority: Range<Int>) throws(MessageError) {
-    guard let scheme = pseudo[Pseudo.scheme.rawValue], let path = pseudo[Pseudo.path.rawValue], !path.isEmpty else {
+    guard let scheme = self[.scheme], let path = self[.path] else {
       throw MessageError(.malformedPseudoHeader)
     }
     try settleScheme(&head, scheme)
@@ -150,15 +135,15 @@ public struct RequestFields: Sendable {
     let bytes = text.span
     for i in path {
       if bytes[i] == 0x23 { throw MessageError(.fragmentInTarget) }
-      guard bytes[i] > 0x20, bytes[i] != 0x7F else { throw MessageError(.malformedTarget) }
+      guard bytes[i] > 0x20, bytes[i] != 0x7F else { throw MessageError(.malformedPseudoHeader) }
     }
     if bytes[path.lowerBound] == 0x2A {
-      guard path.count == 1, head.method == .options else { throw MessageError(.malformedTarget) }
+      guard path.count == 1, head.method == .options else { throw MessageError(.malformedPseudoHeader) }
       head.form = .asterisk
       head.path = path
       head.target = path
     } else {
-      guard bytes[path.lowerBound] == 0x2F else { throw MessageError(.malformedTarget) }
+      guard bytes[path.lowerBound] == 0x2F else { throw MessageError(.malformedPseudoHeader) }
       head.form = .origin
       try parser.setPath(path, &head)
     }
@@ -200,7 +185,7 @@ extension MessageError {
   public var isMalformedHTTP2: Bool {
     switch reason {
     case .malformedPseudoHeader, .connectionSpecificField, .malformedFieldName, .malformedFieldValue, .lengthMismatch,
-      .malformedContentLength, .repeatedContentLength:
+      .malformedContentLength, .repeatedContentLength, .missingHost, .repeatedHost:
       true
     default: false
     }

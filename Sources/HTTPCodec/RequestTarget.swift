@@ -7,6 +7,8 @@ extension RequestParser {
     head.query = nil
     head.setScheme(secure: false)
     let first = head.headers.bytes[raw.lowerBound]
+    // In origin-form the field is checked when it becomes the authority.
+    if let host, first != 0x2F || head.method == .connect { _ = try AuthorityParts(head.headers.bytes.span.extracting(host)) }
     if head.method == .connect {
       head.form = .authority
       head.path = raw.lowerBound..<raw.lowerBound
@@ -42,7 +44,6 @@ extension RequestParser {
       host = field.value
     }
     guard let host else { throw MessageError(.missingHost) }
-    _ = try AuthorityParts(head.headers.bytes.span.extracting(host))
     return host
   }
 

@@ -12,93 +12,85 @@ public struct ResponseFields: Sendable {
 
   public init(limits: MessageLimits = MessageLimits()) { self.limits = limits }
 
-  public mutating func begin(_ head: inout ResponseHead) {
+  /// Begins a head with the fields of a header block.
+  public mutating func decode(
+    _ block: Span<UInt8>, with decoder: inout HPACKDecoder, into head: inout ResponseHead
+  ) throws(HPACKError) -> SectionRefusal? {
     head.headers.removeAll()
     head.status = 0
     hasStatus = false
     sawRegularField = false
     size = DecodedSize()
+    return try decoder.decodeSection(block) { field, name, value throws(MessageError) in try add(field, name, value, &head) }
   }
 
-  /// - Throws: `MessageError` with status 502.
-  public mutating func add(
-    name: Span<UInt8>, value: Span<UInt8>, to head: inout ResponseHead
-  ) throws(MessageError) {
-    do throws(MessageError) {
-      try append(name, value, &head)
-    } catch {
-      throw MessageError(error.reason, status: 502)
-    }
-  }
-
-  private mutating func append(
-    _ name: Span<UInt8>, _ value: Span<UInt8>, _ head: inout ResponseHead
+  @inline(__always) private mutating func add(
+    _ field: CheckedField, _ name: Span<UInt8>, _ value: Span<UInt8>, _ head: inout ResponseHead
   ) throws(MessageError) {
     try size.count(name: name.count, value: value.count, limit: limits.headBytes)
-    if name.count > 0, name[0] == 0x3A {
-      guard !sawRegularField, !hasStatus, Bytes.equal(name, Self.statusName), value.count == 3 else {
-        throw MessageError(.malformedPseudoHeader)
-      }
-      var status = 0
-      for i in value.indices {
-        guard ASCII.isDigit(value[i]) else { throw MessageError(.malformedPseudoHeader) }
-        status = status * 10 + Int(value[i] - 0x30)
-      }
-      guard status >= 100, status != 101 else { throw MessageError(.malformedPseudoHeader) }
-      head.status = status
-      hasStatus = true
-      return
+    guard field.kind.isPseudo else {
+      sawRegularField = true
+      return try head.headers.addDecoded(field, name: name, value: value, limits: limits, allowUnderscores: true)
     }
-    sawRegularField = true
-    let known = try head.headers.addDecoded(name: name, value: value, limits: limits, allowUnderscores: true)
-    switch known {
-    case .connection, .keepAlive, .proxyConnection, .transferEncoding, .upgrade, .te:
-      try HeaderBlock.checkConnectionSpecific(known, value)
-    default: break
-    }
+    guard !sawRegularField, !hasStatus, field.kind == .status, value.count == 3, let status = Bytes.decimal(value, max: 999),
+      status >= 100, status != 101
+    else { throw MessageError(.malformedPseudoHeader) }
+    head.status = Int(status)
+    hasStatus = true
   }
-  private static let statusName = Array(":status".utf8)
 
   /// - Parameters:
   ///   - method: of the request it answers.
   ///   - upgrade: the protocol an extended CONNECT asked for; its 2xx becomes the 101 of HTTP/1 (RFC 8441 5), unless the answer
   ///     says that it is `notSwitched`.
   ///   - ends: the stream ended with this section.
+  /// - Returns: the bytes that the body must have, or nil if it may have any number.
   public func finish(
     _ head: inout ResponseHead, answering method: HTTPMethod, upgrade: [UInt8]?, ends: Bool
-  ) throws(MessageError) {
-    guard hasStatus, !(ends && head.status < 200) else { throw MessageError(.malformedPseudoHeader, status: 502) }
+  ) throws(MessageError) -> UInt64? {
+    guard hasStatus, !(ends && head.status < 200) else { throw MessageError(.malformedPseudoHeader) }
     head.version = .http2
     head.keepsAlive = true
     head.receivedBytes = size.bytes
-    if head.status < 200 || head.status == 204 { head.headers.remove(.contentLength) }
-    head.framing = try framing(&head, answering: method, ends: ends)
+    var bodyBytes = try settleFraming(&head, answering: method, ends: ends)
     if upgrade != nil, let name = Self.notSwitched, head.headers.value(name) != nil {
       head.headers.remove(name)
     } else if let upgrade, (200..<300).contains(head.status) {
       head.status = 101
-      head.framing = .none
+      (head.framing, bodyBytes) = (.none, nil)
       head.headers.remove(.contentLength)
       if let name = Self.upgradeName { head.headers.add(name, upgrade.span) }
     }
     head.reason = head.headers.append(Self.phrase(head.status).span)
+    return bodyBytes
   }
 
-  private func framing(
-    _ head: inout ResponseHead, answering method: HTTPMethod, ends: Bool
-  ) throws(MessageError) -> BodyFraming {
-    if method == .head || head.status < 200 || head.status == 204 || head.status == 304 { return .none }
-    if method == .connect, (200..<300).contains(head.status) { return .none }
-    do throws(MessageError) {
-      let framing = try head.headers.decodedFraming(ends: ends)
-      if ends { return head.headers.contains(.contentLength) ? framing : .length(0) }
-      guard framing == .none else { return framing }
+  private func settleFraming(_ head: inout ResponseHead, answering method: HTTPMethod, ends: Bool) throws(MessageError)
+    -> UInt64?
+  {
+    let isTunnel = method == .connect && (200..<300).contains(head.status)
+    if isTunnel || head.status < 200 || head.status == 204 {
+      head.headers.remove(.contentLength)
+      head.framing = .none
+      return isTunnel ? nil : 0
+    }
+    if method == .head || head.status == 304 {
+      // The length is that of a body which is not sent. It is passed on, so it has to be a number.
+      _ = try head.headers.framing()
+      head.framing = .none
+      return 0
+    }
+    head.framing = try head.headers.decodedFraming(ends: ends)
+    if case .length(let count) = head.framing { return count }
+    if head.framing == .chunked { return nil }
+    if ends {
+      if !head.headers.contains(.contentLength) { head.framing = .length(0) }
+    } else {
       // Trailers may follow, such as gRPC's status. With a length of 0 the head would end the response downstream.
       head.headers.remove(.contentLength)
-      return .chunked
-    } catch {
-      throw MessageError(error.reason, status: 502)
+      head.framing = .chunked
     }
+    return 0
   }
 
   private static func phrase(_ status: Int) -> [UInt8] {
@@ -113,22 +105,18 @@ public struct ResponseFields: Sendable {
 /// Builds a trailer section from decoded fields (RFC 9113 8.1): no pseudo-header, and no name that has no place there.
 public struct TrailerFields: Sendable {
   private let limits: MessageLimits
-  private var size = DecodedSize()
 
   public init(limits: MessageLimits = MessageLimits()) { self.limits = limits }
 
-  public mutating func begin(_ trailers: inout HeaderBlock) {
+  public func decode(
+    _ block: Span<UInt8>, with decoder: inout HPACKDecoder, into trailers: inout HeaderBlock
+  ) throws(HPACKError) -> SectionRefusal? {
     trailers.removeAll()
-    size = DecodedSize()
+    defer { trailers.removeForbiddenTrailers() }
+    var size = DecodedSize()
+    return try decoder.decodeSection(block) { field, name, value throws(MessageError) in
+      try size.count(name: name.count, value: value.count, limit: limits.trailerBytes)
+      try trailers.addDecoded(field, name: name, value: value, limits: limits, allowUnderscores: true)
+    }
   }
-
-  public mutating func add(
-    name: Span<UInt8>, value: Span<UInt8>, to trailers: inout HeaderBlock
-  ) throws(MessageError) {
-    try size.count(name: name.count, value: value.count, limit: limits.trailerBytes)
-    let known = try trailers.addDecoded(name: name, value: value, limits: limits, allowUnderscores: true)
-    try HeaderBlock.checkConnectionSpecific(known, value)
-  }
-
-  public func finish(_ trailers: inout HeaderBlock) { trailers.removeForbiddenTrailers() }
 }

@@ -33,9 +33,6 @@ public struct RouteTable: Sendable {
       use(wildcards: wildcards)
     }
 
-    /// Exact name first, then the longest wildcard, then `*`.
-    @inline(never) public func virtualHost(for host: Span<UInt8>) -> Int? { exact[host] ?? suffixes.value(for: host) }
-
     package mutating func use(wildcards all: [(suffix: [UInt8], virtualHost: Int)]) {
       wildcards = all.sorted { a, b in
         a.suffix.count != b.suffix.count ? a.suffix.count > b.suffix.count : a.suffix.lexicographicallyPrecedes(b.suffix)
@@ -47,6 +44,13 @@ public struct RouteTable: Sendable {
   public init(ports: [PortTable], fallback: Fallback) {
     self.ports = ports
     self.fallback = fallback
+  }
+
+  /// Exact name first, then the longest wildcard, then `*`. It is no method of `PortTable`, which each call would copy.
+  ///
+  /// - Parameter index: of the port in `ports`.
+  public func virtualHost(for host: Span<UInt8>, onPort index: Int) -> Int? {
+    ports[index].exact[host] ?? ports[index].suffixes.value(for: host)
   }
 }
 

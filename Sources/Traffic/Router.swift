@@ -228,11 +228,6 @@ extension RouteTable {
     }
     return low < ports.count && ports[low].port == port ? low : nil
   }
-
-  /// - Parameter index: of the port in `ports`.
-  func virtualHost(for host: Span<UInt8>, onPort index: Int) -> Int? {
-    ports.span[index].virtualHost(for: host)
-  }
 }
 
 /// Percentages with a grain of 0.0001 %, as parts per million.

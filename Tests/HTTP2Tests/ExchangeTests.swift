@@ -60,6 +60,20 @@ import Testing
     #expect(String(decoding: output, as: UTF8.self) == "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
   }
 
+  @Test(arguments: [0, 3]) func `A body that is written before its head waits for it`(_ count: Int) throws {
+    let pair = Pair()
+    _ = pair.client.session.request(request("GET /"), ends: true)
+    pair.run()
+    let stream = try #require(pair.server.recorder.streams[1])
+    _ = pair.server.write(stream, Array(repeating: 7, count: count))
+    pair.server.session.end(stream)
+    #expect(pair.server.frames() == [])
+    pair.server.session.respond(stream, response(200), ends: false)
+    pair.run()
+    #expect(pair.client.recorder.bodies[1]?.count ?? 0 == count)
+    #expect(pair.client.seen.suffix(2) == [.ended(1, trailers: []), .closed(1, .noError, isNotProcessed: false)])
+  }
+
   @Test func `Trailers follow the body in both directions`() throws {
     let pair = Pair()
     pair.server.recorder.onEnd = { stream, session in

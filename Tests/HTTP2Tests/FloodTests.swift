@@ -59,6 +59,13 @@ import Testing
     #expect(side.session.openStreams <= 100)
   }
 
+  @Test func `A client that opens a thousand streams before it knows the limit keeps the first hundred`() {
+    let side = Side(.server)
+    side.take(Frame.preface + Frame.settings())
+    #expect(feed(side, 1000) { i in Frame.headers(UInt32(2 * i + 1), Frame.get) }.rounds == 1000)
+    #expect(side.session.openStreams == 100)
+  }
+
   @Test func `Malformed requests are resets that the peer provokes`() {
     let side = Side.server()
     let result = feed(side, 5000) { i in Frame.headers(UInt32(2 * i + 1), Frame.get + [("X", "y")]) }
@@ -146,6 +153,20 @@ import Testing
       #expect(result.last?.type == 7)
       #expect(side.session.isFinished)
     }
+  }
+
+  @Test func `A long head may come in frames of a kilobyte, but not without end`() {
+    let side = Side.server()
+    let block = Frame.block(Frame.get + [("cookie", String(repeating: "c", count: 40_000))])
+    side.take(Frame.frame(1, flags: Frame.endStream, stream: 1))
+    for start in stride(from: 0, to: block.count, by: 1024) {
+      side.take(Frame.continuation(1, Array(block[start...].prefix(1024))))
+    }
+    side.take(Frame.continuation(1, [], flags: Frame.endHeaders) + Frame.headers(3, Frame.get, flags: 0))
+    #expect(side.seen == [.request(1, "GET /", ends: true)])
+    let result = feed(side, 1000) { _ in Frame.continuation(3, Array(block.prefix(1024))) }
+    expectCalm(side, result, .tooManyContinuations)
+    #expect(result.rounds <= 16 * (HTTP2Limits().continuations + 1))
   }
 
   @Test func `A head over the decoded limit is answered 431, counted before cookies are merged or fields dropped`() {

@@ -103,6 +103,14 @@ import Testing
     #expect(pair.server.recorder.bodies.isEmpty)
   }
 
+  @Test func `A stream gets no WINDOW_UPDATE after its response, which nginx would take for an error`() {
+    let side = Side.server(limits: limits(stream: 65_535))
+    side.recorder.onRequest = { stream, session in session.respond(stream, response(413), ends: true) }
+    side.take(Frame.headers(1, Frame.post, flags: Frame.endHeaders))
+    for _ in 0..<3 { side.take(Frame.data(1, bytes(16_000))) }
+    #expect(side.frames().filter { $0.stream == 1 }.map(\.type) == [1])
+  }
+
   @Test func `A writer pauses above the buffer of a stream and is told when it may go on`() throws {
     let pair = Pair(server: limits())
     pair.server.recorder.consumesAtOnce = false

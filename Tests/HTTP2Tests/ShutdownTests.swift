@@ -112,6 +112,14 @@ import Testing
     #expect(session == nil)
   }
 
+  @Test func `A connection that is lost during an event still ends all its streams`() {
+    let side = Side.server()
+    side.recorder.onRequest = { stream, session in if stream.id == 3 { session.connectionLost() } }
+    #expect(side.take(Frame.headers(1, Frame.get) + Frame.headers(3, Frame.get) + Frame.headers(5, Frame.get)) == nil)
+    #expect(side.seen.suffix(2) == [3, 1].map { .closed($0, .internalError, isNotProcessed: false) })
+    #expect(side.session.events == nil && side.session.isFinished)
+  }
+
   @Test func `Actions on a stream that is gone do nothing`() throws {
     let pair = Pair()
     pair.server.recorder.onRequest = { stream, session in session.respond(stream, response(204), ends: true) }

@@ -47,11 +47,9 @@ import Testing
   }
 
   @Test func `a decoded name passes as known only when every byte is the known one`() {
-    func decode(_ name: [UInt8]) -> HeaderField? {
-      var block = HeaderBlock()
-      let value: [UInt8] = [0x31]
-      _ = try? block.addDecoded(name: name.span, value: value.span, limits: MessageLimits(), allowUnderscores: false)
-      return block.fields.first
+    func decode(_ name: [UInt8]) -> CheckedField? {
+      let field = CheckedField(name: name.span)
+      return field.kind == .regular ? field : nil
     }
     #expect(decode([]) == nil)
     for known in KnownHeader.allCases where known != .other {
@@ -71,6 +69,22 @@ import Testing
     }
   }
 
+  @Test func `a received name passes as known only when it is that name in some case`() {
+    for known in KnownHeader.allCases where known != .other {
+      let name = Array(known.name.utf8)
+      for at in name.indices {
+        for byte in [name[at] ^ 0x20, name[at] ^ 0x80, name[at] ^ 0xA0, name[at] ^ 1, 0x5F, 0x20, 0] {
+          let other = name[..<at] + [byte] + name[(at + 1)...]
+          var block = HeaderBlock()
+          block.bytes = other + Array(": 1\r\n\r\n".utf8)
+          try? block.parseFields(from: 0, to: block.bytes.count, limit: 10, allowUnderscores: true)
+          let expected = HeaderName(bytes: other)
+          #expect(block.fields.first?.known == expected?.known && block.fields.first?.hash == expected?.hash, "\(other)")
+        }
+      }
+    }
+  }
+
   @Test func `every known name fits into a set, and is found by its name in any case`() {
     for known in KnownHeader.allCases where known != .other {
       #expect(known.rawValue < 64)
@@ -85,7 +99,7 @@ import Testing
       for at in name.indices {
         var other = name
         other[at] = name[at] == 0x78 ? 0x79 : 0x78
-        #expect(KnownHeaderTable.shared.find(other.span, hash: HeaderName.hash(name.span)) == .other)
+        #expect(KnownHeaderTable.shared.find(other.span, ignoring: 0x20) == nil)
       }
     }
   }

@@ -15,7 +15,7 @@ import Testing
   }
 
   static let pureTargets: Set<String> = [
-    "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
+    "Primitives", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
     "Traffic", "Inspection", "Trials", "Simulation", "ACME", "Sites", "Problems",
   ]
 
@@ -110,7 +110,7 @@ import Testing
     ("Protobuf", []),
     ("Telemetry", ["Primitives", "Protobuf"]),
     ("HTTPCodec", ["Primitives"]),
-    ("HTTP2", ["Primitives", "HTTPCodec", "CNGHTTP2", "Glibc"]),
+    ("HTTP2", ["Primitives", "HTTPCodec"]),
     ("Membership", ["Primitives"]),
     ("Consensus", ["Primitives"]),
     ("SnapshotModel", ["Primitives", "Telemetry", "CRE2", "Synchronization"]),
@@ -213,6 +213,7 @@ import Testing
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
         "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites", "Controllers", "Problems",
+        "CNGHTTP2",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),

@@ -31,9 +31,9 @@ struct GRPCRoutes {
     if let colon = target.lastIndex(of: ":"), let number = UInt16(target[target.index(after: colon)...]) {
       (host, port) = (target[..<colon], number)
     }
-    guard let hosts = table.ports.first(where: { $0.port == port }) else { return nil }
+    guard let index = table.ports.firstIndex(where: { $0.port == port }) else { return nil }
     let name = Array(host.lowercased().utf8)
-    return hosts.virtualHost(for: name.span).map { hosts.virtualHosts[$0] }
+    return table.virtualHost(for: name.span, onPort: index).map { table.ports[index].virtualHosts[$0] }
   }
 
   /// gRPC does not match pseudo-headers, but their values are known. It has neither a query nor verified claims.

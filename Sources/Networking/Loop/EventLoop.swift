@@ -269,6 +269,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     guard !turnEnds.isEmpty else { return }
     swap(&turnEnds, &turnEndsRunning)
     for index in turnEndsRunning.indices { turnEndsRunning[index].turnEnded() }
-    turnEndsRunning.removeAll(keepingCapacity: true)
+    // There are few, and `removeAll` costs as much as five.
+    while turnEndsRunning.popLast() != nil {}
   }
 }

@@ -21,9 +21,10 @@ enum ForwardedClientCert {
     case .forwardOnly, .alwaysForwardOnly: break
     case .sanitize: head.headers.remove(.forwardedClientCert)
     case nil, .undefined, .appendForward, .sanitizeSet:
-      let before = mode == .sanitizeSet ? [] : head.headers.joined(.forwardedClientCert)
-      let element = element(of: caller, source, for: target, worker, state)
-      head.headers.set(Names.forwardedClientCert, before.isEmpty ? element : before + [0x2C] + element)
+      guard let element = element(of: caller, source, for: target, worker, state) else { return }
+      guard mode != .sanitizeSet, head.headers.contains(.forwardedClientCert) else { return head.headers.set(element) }
+      let before = head.headers.joined(.forwardedClientCert)
+      head.headers.set(Names.forwardedClientCert, before.isEmpty ? element.value : before + [0x2C] + element.value)
     }
   }
 
@@ -36,11 +37,11 @@ enum ForwardedClientCert {
   /// The same for all requests of a client to one workload, so it is made once in a state.
   private static func element(
     of caller: DownstreamConnectionInfo?, _ source: Int?, for target: InboundTarget, _ worker: Worker, _ state: ServingState
-  ) -> [UInt8] {
+  ) -> HeaderLine? {
     if let known = caller?.cache.forwardedCertificate, known.generation == state.generation,
       known.localWorkload == target.localWorkload, !target.isNew
     {
-      return known.text
+      return known.line
     }
     let own = (target.isNew ? worker.state : state).snapshot.localWorkloads[target.localWorkload].identity
     var text = "By=\(own)"
@@ -49,7 +50,7 @@ enum ForwardedClientCert {
     let details = (target.isNew ? worker.state : state).manager(at: target).defaults.headers.certificateDetails
     if details.subject { text += ";Subject=\"\"" }
     if details.uri, let identity = state.identity(of: caller, source) { text += ";URI=\(identity)" }
-    let element = Array(text.utf8)
+    let element = HeaderLine(Names.forwardedClientCert, Array(text.utf8))
     if !target.isNew { caller?.cache.forwardedCertificate = (state.generation, target.localWorkload, element) }
     return element
   }

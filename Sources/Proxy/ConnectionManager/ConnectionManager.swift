@@ -105,7 +105,7 @@ final class ConnectionManager: Sendable {
       http2.streamWindow = patches.streamWindow ?? http2.streamWindow
       http2.connectionWindow = patches.connectionWindow ?? http2.connectionWindow
     }
-    http2.continuations += max(0, http2.message.headBytes - HTTP2Limits.mesh.message.headBytes) / Int(http2.frameBytes / 2)
+    http2.continuations += max(0, http2.message.headBytes - HTTP2Limits.mesh.message.headBytes) / (HTTP2Limits.frameBytes / 2)
     return http2
   }
 }

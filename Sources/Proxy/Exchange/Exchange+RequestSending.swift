@@ -52,7 +52,7 @@ extension Exchange {
     if headerCase.isKept { headerCase.spellRequest() }
     managed?.prepareRequest()
     info.notes?.sends(on: upstream, at: now, isWhole: body.hasEnded)
-    upstream.begin(head, for: self)
+    upstream.begin(&head, for: self)
     if !body.replay.isEmpty { body.replay.withUnsafeBufferPointer { upstream.write($0) } }
     if body.hasEnded {
       upstream.end(trailers: requestTrailers)

@@ -20,13 +20,21 @@ extension Exchange {
   }
 
   func route(at gateway: Int, claims: VerifiedClaims?) {
-    routing.plan = Router.route(
-      head, in: snapshot.gateways, at: gateway, isHTTPS: caller.isTLS, claims, random: &worker.random, facts: &routing.facts)
+    let (gateways, isHTTPS) = (snapshot.gateways, caller.isTLS)
+    routing.plan = lending(&head) {
+      Router.route($0, in: gateways, at: gateway, isHTTPS: isHTTPS, claims, random: &worker.random, facts: &routing.facts)
+    }
   }
 
   @inline(__always) func route(in table: RouteTable) {
     if caller.callsWorkload { return routeToWorkload() }
-    routing.plan = Router.route(head, routeContext, in: table, random: &worker.random, facts: &routing.facts)
+    let context = routeContext
+    routing.plan = lending(&head) { Router.route($0, context, in: table, random: &worker.random, facts: &routing.facts) }
+  }
+
+  /// The compiler copies a property of a class before it passes it on, but not an `inout` argument.
+  @inline(never) private func lending(_ head: inout RequestHead, to body: (borrowing RequestHead) -> RoutePlan) -> RoutePlan {
+    body(head)
   }
 
   private func routeToWorkload() {

@@ -86,7 +86,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   var pendingOutput: Int { output.pending }
 
-  func begin(_ request: borrowing RequestHead, for observer: any UpstreamObserver) {
+  func begin(_ request: inout RequestHead, for observer: any UpstreamObserver) {
     self.observer = observer
     method = request.method
     isChunked = request.framing == .chunked

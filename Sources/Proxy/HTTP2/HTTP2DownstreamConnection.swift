@@ -27,7 +27,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     let options = worker.state.requestOptions(at: caller.port, by: manager)
     var limits: HTTP2Limits = manager.http2Limits(isMesh: caller.port.isMeshInbound)
     if caller.peer?.isForeign == true { (limits.streamWindow, limits.limitsFlight) = (ProxyLimits.streamWindowOfSite, true) }
-    session = HTTP2Session(.server, limits: limits, options: options, pool: worker.http2Memory)
+    session = HTTP2Session(.server, limits: limits, options: options)
     idleSince = worker.loop.now
   }
 

@@ -10,7 +10,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   /// Held while a request is carried; cleared at its end, so the two do not keep each other.
   private(set) var observer: (any UpstreamObserver)?
   /// A request that asks for another protocol waits until the peer has said whether it can.
-  private var waitingHead: RequestHead?
+  private var waitingHead: Exchange.KeptHead?
   private var openedAt = Instant.zero
   private var requestIsWhole = false
   /// After a CONNECT each side ends for itself.
@@ -62,13 +62,13 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   // MARK: The request
 
-  func begin(_ head: borrowing RequestHead, for observer: any UpstreamObserver) {
+  func begin(_ head: inout RequestHead, for observer: any UpstreamObserver) {
     self.observer = observer
     if head.wantsUpgrade, !session.peerAllowsExtendedConnect {
       guard connection.waitForSettings(self) else {
         return fail(soon: UpstreamFailure(.malformed(MessageError(.upgradeWithBody, status: 502)), isSent: false))
       }
-      waitingHead = copy head
+      waitingHead = Exchange.KeptHead(head)
       return
     }
     open(head)
@@ -76,7 +76,9 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   private func open(_ head: borrowing RequestHead) {
     openedAt = connection.worker.loop.now
-    guard head.fitsHPACK else { return fail(soon: UpstreamFailure(.malformed(.unfitForHPACK), isSent: false)) }
+    guard head.fitsHPACK, session.canSend(head.headers) else {
+      return fail(soon: UpstreamFailure(.malformed(.unfitForHPACK), isSent: false))
+    }
     let ends = head.framing == .none && !head.wantsUpgrade && head.method != .connect
     guard let stream = session.request(head, ends: ends, owner: self) else {
       return fail(soon: UpstreamFailure(.notProcessed, isSent: false))
@@ -90,7 +92,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   /// The peer has said what it can.
   func settingsArrived() {
-    guard let head = waitingHead else { return }
+    guard let head = waitingHead?.head else { return }
     waitingHead = nil
     guard session.peerAllowsExtendedConnect else {
       return fail(UpstreamFailure(.malformed(MessageError(.upgradeWithBody, status: 502)), isSent: false))

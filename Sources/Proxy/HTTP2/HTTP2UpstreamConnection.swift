@@ -81,7 +81,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     isMesh = key.security == .mesh
     var limits: HTTP2Limits = isMesh ? .mesh : HTTP2Limits()
     if route != nil { (limits.streamWindow, limits.limitsFlight) = (ProxyLimits.streamWindowOfSite, true) }
-    session = HTTP2Session(.client, limits: limits, pool: worker.http2Memory)
+    session = HTTP2Session(.client, limits: limits)
     openedAt = worker.loop.now
     lastReceived = openedAt
     idleSince = openedAt

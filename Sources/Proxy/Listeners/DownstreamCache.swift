@@ -1,3 +1,4 @@
+import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
@@ -18,7 +19,7 @@ final class DownstreamCache {
   /// A gateway's element of `x-forwarded-client-cert` for the client's certificate.
   var certificateElement: (details: ProxyDefaults.CertificateDetails, text: [UInt8])?
   /// Its element of `x-forwarded-client-cert` for a workload of this node, in the state of this number.
-  var forwardedCertificate: (generation: UInt64, localWorkload: Int, text: [UInt8])?
+  var forwardedCertificate: (generation: UInt64, localWorkload: Int, line: HeaderLine?)?
 
   /// Its IP address in network order.
   private(set) lazy var ipBytes: [UInt8] = address.ip?.unmapped.bytes ?? []

@@ -9,7 +9,7 @@ import Traffic
 final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   weak var observer: (any TCPEndObserver)?
   private weak var connecting: (any TCPConnectObserver)?
-  private let head: RequestHead
+  private var head: RequestHead
   private var upstream: (any Upstream)?
   /// Bytes that came and were not taken.
   private var arrived: [UInt8] = []
@@ -41,7 +41,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   // MARK: What the stream tells
 
   func upstreamConnected(_ upstream: any Upstream) {
-    upstream.begin(head, for: self)
+    upstream.begin(&head, for: self)
     upstream.flush()
   }
 

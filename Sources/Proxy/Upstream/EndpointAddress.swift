@@ -97,9 +97,8 @@ struct EndpointReach {
     } else {
       // Within a node there is TLS only where the application itself ends it.
       let isPlain = endpoint.isLocal ? !tls().originates : tls().isPlainOutside
-      let security = isPlain ? .plain : UpstreamSecurity(tls(), host: host(), source: source, state)
-      let source = endpoint.isLocal ? -1 : state.outsideSource
-      key = UpstreamKey(source: source, endpoint: endpoint.key, security: UpstreamKey.Security(security))
+      let security = isPlain ? .plain : UpstreamKey.Security(UpstreamSecurity(tls(), host: host(), source: source, state))
+      key = UpstreamKey(source: endpoint.isLocal ? -1 : state.outsideSource, endpoint: endpoint.key, security: security)
       speaksHTTP2 = `protocol`.isHTTP2 || http2 == .always
     }
   }

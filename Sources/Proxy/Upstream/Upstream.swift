@@ -5,8 +5,8 @@ import Traffic
 /// The endpoint's side of one try: an HTTP/1 connection that carries one request at a time, or a stream of an HTTP/2
 /// connection that carries many. It tells an `UpstreamObserver` what comes back.
 protocol Upstream: AnyObject {
-  /// Takes a request's head. Body and end follow.
-  func begin(_ head: borrowing RequestHead, for observer: any UpstreamObserver)
+  /// Takes a request's head. Body and end follow. The head is not changed: `inout` spares the caller a copy of its property.
+  func begin(_ head: inout RequestHead, for observer: any UpstreamObserver)
   /// Bytes of the request's body, or of a tunnel.
   func write(_ body: UnsafeBufferPointer<UInt8>)
   /// The request is complete; in a tunnel, the client has nothing more to say.

@@ -42,7 +42,6 @@ final class Worker: TurnHandler {
   /// For responses and HTTP/2 frames, which are passed on as soon as they are read.
   var bulkBuffers = ReadBufferPool(bytes: ProxyLimits.bulkBufferBytes, kept: ProxyLimits.pooledBulkBuffers)
   let idleSweep: IdleSweep
-  let http2Memory = HTTP2MemoryPool()
   /// Where opaque bytes pass through, between one read and the writes that follow it.
   let relayScratch = UnsafeMutableRawBufferPointer.allocate(byteCount: ProxyLimits.relayReadBytes, alignment: 16)
   var pipes = SplicePipePool()

@@ -76,12 +76,7 @@ private func checkRequest(_ head: RequestHead) {
   promise(again.framing == head.framing, "the framing is kept: \(String(decoding: output, as: UTF8.self))")
 }
 
-private let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-private let emptySettings: [UInt8] = [0, 0, 0, 4, 0, 0, 0, 0, 0]
-private let pool = UncheckedPool()
-
-/// One pool for all runs; a fuzzer has one thread.
-private struct UncheckedPool: @unchecked Sendable { let pool = HTTP2MemoryPool() }
+let http2Preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
 
 /// Feeds `bytes` in parts of the size their first byte names, and sends in between.
 private func feed(_ session: HTTP2Session, _ bytes: [UInt8]) {
@@ -108,7 +103,7 @@ private func feed(_ session: HTTP2Session, _ bytes: [UInt8]) {
 private func checkOutput(_ session: HTTP2Session) {
   var output: [UInt8] = []
   session.send(into: &output)
-  var at = output.starts(with: preface) ? preface.count : 0
+  var at = output.starts(with: http2Preface) ? http2Preface.count : 0
   while at < output.count {
     guard at + 9 <= output.count else { return promise(false, "a frame has a head") }
     at += 9 + Int(output[at]) << 16 + Int(output[at + 1]) << 8 + Int(output[at + 2])
@@ -121,9 +116,9 @@ private func checkOutput(_ session: HTTP2Session) {
 func fuzzServer(_ bytes: [UInt8]) {
   let events = Responder()
   events.consumesLate = (bytes.first ?? 0) & 1 == 0
-  let session = HTTP2Session(.server, pool: pool.pool)
+  let session = HTTP2Session(.server)
   session.events = events
-  preface.withUnsafeBufferPointer { try? session.receive($0, now: .zero) }
+  http2Preface.withUnsafeBufferPointer { try? session.receive($0, now: .zero) }
   feed(session, bytes)
   promise(events.open == 0, "every stream that was told of is told to be closed")
 }
@@ -131,7 +126,7 @@ func fuzzServer(_ bytes: [UInt8]) {
 /// Any bytes as a server's answer to three requests.
 func fuzzClient(_ bytes: [UInt8]) {
   let events = Responder()
-  let session = HTTP2Session(.client, pool: pool.pool)
+  let session = HTTP2Session(.client)
   session.events = events
   for text in ["GET / HTTP/1.1\r\nhost: a\r\n\r\n", "HEAD / HTTP/1.1\r\nhost: a\r\n\r\n", "POST / HTTP/1.1\r\nhost: a\r\n\r\n"]
   {

@@ -18,13 +18,11 @@ def program(mesh_node, tmp_path_factory):
     needs.skip_if(None if os.uname().machine == "x86_64" else "this machine is no amd64")
     needs.programs("patchelf")
     place, folder = needs.conda_environment("oldest", "--no-deps", *OLDEST), tmp_path_factory.mktemp("oldest")
-    # Its package asks for an older OpenSSL, which only its tools use.
-    nghttp2 = needs.conda_environment("oldest-nghttp2", "--no-deps", "libnghttp2=1.43.0")
     system = place / "x86_64-conda-linux-gnu/sysroot/lib64"
     for name in ("mesh-node", "BookinfoDemo"):
         shutil.copy(os.path.join(os.path.dirname(mesh_node), name), folder)
         subprocess.run(["patchelf", "--set-interpreter", system / "ld-linux-x86-64.so.2", "--force-rpath", "--set-rpath",
-                        f"{system}:{place}/lib:{nghttp2}/lib", folder / name], check=True)
+                        f"{system}:{place}/lib", folder / name], check=True)
         loaded = subprocess.check_output([folder / name], env={"LD_TRACE_LOADED_OBJECTS": "1", "LD_BIND_NOW": "1", "LD_WARN": "1"}, text=True,
                                          stderr=subprocess.STDOUT)
         assert [line for line in loaded.splitlines() if str(place) not in line and "linux-vdso" not in line] == []

@@ -382,7 +382,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   // MARK: The answer
 
   func upstreamConnected(_ upstream: any Upstream) {
-    upstream.begin(head, for: self)
+    upstream.begin(&head, for: self)
     if !body.isEmpty { body.withUnsafeBufferPointer { upstream.write($0) } }
     if terms.isStream { observer?.callOpened() } else { upstream.end(trailers: terms.trailers) }
     upstream.flush()

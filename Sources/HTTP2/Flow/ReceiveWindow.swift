@@ -1,0 +1,24 @@
+/// Counts what a peer has sent against a flow-control window, of a stream or of the connection (RFC 9113 6.9).
+struct ReceiveWindow: Sendable {
+  /// Of every window before SETTINGS or WINDOW_UPDATE change it.
+  static let initialSize: Int = 65_535
+
+  /// The bytes that arrived and for which no WINDOW_UPDATE was sent.
+  private var used: Int = 0
+  /// Those of them that may be sent again.
+  private var released: Int = 0
+
+  /// False if the peer has sent more than it may.
+  mutating func take(_ count: Int, of size: Int) -> Bool {
+    used += count
+    return used <= size || count == 0
+  }
+
+  /// Returns the increment of a WINDOW_UPDATE once half of the window is released.
+  mutating func release(_ count: Int, of size: Int) -> Int? {
+    released += count
+    guard released > 0, released >= size / 2 else { return nil }
+    used -= released
+    return exchange(&released, with: 0)
+  }
+}

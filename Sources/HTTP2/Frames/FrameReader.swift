@@ -1,0 +1,111 @@
+import HTTPCodec
+import Primitives
+
+/// Splits what a connection delivers into frames, however it is cut. The body in a DATA frame is passed on as it arrives.
+/// Other frames are passed on whole, and are copied only if they arrive in parts.
+struct FrameReader: Sendable {
+  enum Piece: Sendable {
+    /// A frame whose payload is this range of the input.
+    case payload(Range<Int>)
+    /// A frame whose payload `takeCollected` returns.
+    case collected
+    /// A part of a DATA frame's body. Each frame has a first and a last part, which may be empty.
+    case body(Range<Int>, isFirst: Bool, isLast: Bool)
+  }
+
+  private enum Phase { case preface, head, payload, padLength, body, padding }
+
+  /// Of the frame to which the last piece belongs.
+  private(set) var head: FrameHead = FrameHead(.unknown, length: 0)
+  /// Of a DATA frame, without its padding.
+  private(set) var bodyLength: Int = 0
+  private var phase: Phase
+  private var expectsSettings: Bool = true
+  /// The bytes until the preface, the body or the padding ends.
+  private var remaining: Int
+  private var collected: [UInt8] = []
+
+  init(_ role: HTTP2Role) { (phase, remaining) = role == .server ? (.preface, FrameHead.preface.count) : (.head, 0) }
+
+  /// Nil when the input is used up.
+  @inline(__always) mutating func next(in bytes: Span<UInt8>, _ position: inout Int) throws(HTTP2Error) -> Piece? {
+    while true {
+      let available = bytes.count - position
+      switch phase {
+      case .head:
+        if collected.isEmpty, available >= FrameHead.byteCount {
+          head = FrameHead(in: bytes, at: position)
+          position += FrameHead.byteCount
+        } else {
+          guard available > 0, collect(FrameHead.byteCount, from: bytes, &position) else { return nil }
+          let whole = takeCollected()
+          head = FrameHead(in: whole.span, at: 0)
+        }
+        try beginFrame()
+      case .payload:
+        guard collected.isEmpty, available >= head.length else {
+          guard collect(head.length, from: bytes, &position) else { return nil }
+          phase = .head
+          return .collected
+        }
+        (phase, position) = (.head, position + head.length)
+        return .payload((position - head.length)..<position)
+      case .body:
+        let (count, isFirst) = (min(remaining, available), remaining == bodyLength)
+        guard count > 0 || remaining == 0 else { return nil }
+        (remaining, position) = (remaining - count, position + count)
+        let isLast = remaining == 0
+        if isLast { (phase, remaining) = head.has(.padded) ? (.padding, head.length - 1 - bodyLength) : (.head, 0) }
+        return .body((position - count)..<position, isFirst: isFirst, isLast: isLast)
+      case .preface, .padLength, .padding:
+        guard available > 0 else { return nil }
+        try skipFraming(in: bytes, &position)
+      }
+    }
+  }
+
+  mutating func takeCollected() -> [UInt8] { exchange(&collected, with: []) }
+
+  @inline(__always) private mutating func beginFrame() throws(HTTP2Error) {
+    if expectsSettings {
+      guard head.kind == .settings, !head.has(.acknowledgement) else { throw .violation(.protocolError) }
+      expectsSettings = false
+    }
+    guard head.length <= FrameHead.payloadBytesMax else { throw .violation(.frameSizeError) }
+    if head.kind != .data {
+      phase = .payload
+    } else if head.has(.padded) {
+      guard head.length > 0 else { throw .violation(.frameSizeError) }
+      phase = .padLength
+    } else {
+      (phase, bodyLength, remaining) = (.body, head.length, head.length)
+    }
+  }
+
+  /// Reads some of the preface, or of a DATA frame's padding.
+  private mutating func skipFraming(in bytes: Span<UInt8>, _ position: inout Int) throws(HTTP2Error) {
+    if phase == .padLength {
+      bodyLength = head.length - 1 - Int(bytes[position])
+      guard bodyLength >= 0 else { throw .violation(.protocolError) }
+      (phase, remaining, position) = (.body, bodyLength, position + 1)
+      return
+    }
+    let count = min(remaining, bytes.count - position)
+    if phase == .preface {
+      let preface = FrameHead.preface
+      guard Bytes.hasPrefix(preface.span.extracting(last: remaining), bytes.extracting(position..<(position + count))) else {
+        throw .violation(.protocolError)
+      }
+    }
+    (remaining, position) = (remaining - count, position + count)
+    if remaining == 0 { phase = .head }
+  }
+
+  /// True once `total` bytes are collected.
+  private mutating func collect(_ total: Int, from bytes: Span<UInt8>, _ position: inout Int) -> Bool {
+    let count = min(total - collected.count, bytes.count - position)
+    collected.append(bytes.extracting(position..<(position + count)))
+    position += count
+    return collected.count == total
+  }
+}

@@ -1,0 +1,42 @@
+/// The settings of RFC 9113 6.5.2, RFC 8441 3 and RFC 9218 2.1.
+enum Setting: UInt16, Sendable {
+  case headerTableSize = 1
+  case enablePush, maxConcurrentStreams, initialWindowSize, maxFrameSize, maxHeaderListSize
+  case enableConnectProtocol = 8
+  case noTreePriorities
+
+  static let byteCount: Int = 6
+}
+
+/// The peer's settings that this side follows.
+struct PeerSettings: Sendable {
+  /// Until the peer has sent its settings, the least that RFC 9113 recommends.
+  private(set) var concurrentStreams: UInt32 = 100
+  private(set) var streamWindow: Int = ReceiveWindow.initialSize
+  private(set) var allowsExtendedConnect: Bool = false
+  private var hasArrived: Bool = false
+
+  /// Takes the payload of a SETTINGS frame, and calls `limitTable` with each size of the HPACK table in it.
+  mutating func apply(_ payload: Span<UInt8>, on role: HTTP2Role, limitTable: (Int) -> Void) throws(HTTP2Error) {
+    if !hasArrived { (hasArrived, concurrentStreams) = (true, .max) }
+    for start in stride(from: 0, to: payload.count, by: Setting.byteCount) {
+      let value = payload.number(at: start + 2)
+      var isValid = true
+      switch Setting(rawValue: UInt16(payload[start]) << 8 | UInt16(payload[start + 1])) {
+      case .headerTableSize: limitTable(Int(value))
+      case .enablePush: isValid = value == 0 || value == 1 && role == .server
+      case .maxConcurrentStreams: concurrentStreams = value
+      case .initialWindowSize:
+        guard value <= Int32.max else { throw .violation(.flowControlError) }
+        streamWindow = Int(value)
+      case .maxFrameSize: isValid = (FrameHead.payloadBytesMax..<(1 << 24)).contains(Int(value))
+      case .enableConnectProtocol:
+        isValid = value == 1 || value == 0 && !allowsExtendedConnect
+        allowsExtendedConnect = value == 1
+      case .noTreePriorities: isValid = value <= 1
+      case .maxHeaderListSize, nil: break
+      }
+      guard isValid else { throw .violation(.protocolError) }
+    }
+  }
+}

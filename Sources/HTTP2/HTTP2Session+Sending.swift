@@ -1,0 +1,144 @@
+import HTTPCodec
+import Primitives
+
+// What waits in the session, turned into bytes for the connection.
+extension HTTP2Session {
+  /// The least body for a DATA frame, however few bytes `send` is asked for.
+  private static let dataBytesMin: Int = 1024
+
+  /// Something waits to be sent.
+  public var wantsWrite: Bool {
+    failure == nil ? !queue.isEmpty || sendWindow > 0 && turns.count > 0 || !cutStreams.isEmpty : !lastGoAwayIsWritten
+  }
+
+  /// With `HTTP2Limits.limitsFlight`, call it before each `send`.
+  public func advance(to now: Instant) {
+    self.now = now
+    probeFlight()
+  }
+
+  func probeFlight() { if flight?.probe(at: now) == true { queue.add(ping: Ping.flight) } }
+
+  /// Appends frames to `output` until nothing waits or it holds `limit` bytes. Heads and control frames go beyond the limit, and
+  /// bodies by at most one frame.
+  ///
+  /// - Returns: true when more waits.
+  @discardableResult
+  public func send(into output: inout [UInt8], upTo limit: Int = 256 * 1024) -> Bool {
+    guard !isBusy else { return true }
+    isBusy = true
+    // On a slow line, a whole frame would hold the other streams up.
+    let dataBytesMax = min(max(limit, Self.dataBytesMin), FrameHead.payloadBytesMax)
+    while failure == nil {
+      if !queue.isEmpty {
+        sendQueue(into: &output)
+      } else if output.count >= limit || !sendData(into: &output, atMost: dataBytesMax) && !resetCutStreams() {
+        break
+      }
+    }
+    if let failure, !lastGoAwayIsWritten { sendLastGoAway(failure.code, into: &output) }
+    endWork()
+    return wantsWrite
+  }
+
+  private func sendQueue(into output: inout [UInt8]) {
+    queue.move(to: &output)
+    lastSentStream = lastStream
+    guard !ending.isEmpty else { return }
+    // Events may queue further frames, which have not left yet.
+    let count = ending.count
+    for index in 0..<count {
+      let (id, isReset) = ending[index]
+      guard let stream = streams[id] else { continue }
+      if isReset { close(stream, code: stream.state.resetCode ?? .cancel) } else { endSent(stream) }
+    }
+    ending.removeFirst(count)
+  }
+
+  /// Sends one DATA frame. False if no stream can send.
+  private func sendData(into output: inout [UInt8], atMost bytesMax: Int) -> Bool {
+    let room = min(bytesMax, sendWindow, limits.limitsFlight ? flight?.room ?? 0 : .max)
+    guard room > 0, let id = turns.take() else { return false }
+    guard let stream = streams[id] else { return true }
+    stream.state.hasTurn = false
+    let length = min(room, stream.state.sendWindow, stream.pending)
+    guard length > 0 else { return true }
+    let isLast = length == stream.pending && stream.state.sendEnds
+    let ends = isLast && stream.sendTrailers == nil
+    output.append(atMost: FrameHead.byteCount + length) { frame in
+      frame.write(FrameHead(.data, ends ? .endStream : [], stream: id, length: length))
+      let buffer = stream.sendBuffer
+      frame.write(buffer.span.extracting(stream.state.sendStart..<(stream.state.sendStart + length)))
+    }
+    stream.advance(by: length, keepingUpTo: limits.streamSendBuffer)
+    stream.state.sendWindow -= length
+    sendWindow -= length
+    bufferedBytes -= length
+    controlFrames.give(Self.controlFramesPerWork)
+    if limits.limitsFlight {
+      flight?.send(length)
+      probeFlight()
+    }
+    if ends { endSent(stream) } else if isLast { queueEnd(of: stream) } else { giveTurn(to: stream) }
+    if stream.state.isPaused, !stream.state.isDetached, stream.pending <= limits.streamSendBuffer / 2 {
+      stream.state.isPaused = false
+      events?.canWrite(stream, on: self)
+    }
+    return true
+  }
+
+  func giveTurn(to stream: HTTP2Stream) {
+    guard !stream.state.hasTurn, stream.pending > 0, stream.state.sendWindow > 0, stream.state.hasSentHead else { return }
+    // While the connection's window is closed, nothing else removes the streams that have closed.
+    if turns.count > 2 * streams.count + 32 { turns.removeAll { streams[$0] == nil } }
+    stream.state.hasTurn = true
+    turns.add(stream.id, isBulk: stream.state.isBulk)
+  }
+
+  // MARK: The ends of streams
+
+  func queueEnd(of stream: HTTP2Stream) {
+    queue.addEnd(of: stream.id, trailers: stream.sendTrailers)
+    ending.append((stream.id, false))
+  }
+
+  func queueReset(of stream: HTTP2Stream, _ code: HTTP2Code) {
+    guard stream.state.resetCode == nil else { return }
+    stream.state.resetCode = code
+    discardPending(of: stream)
+    queue.add(reset: code, stream: stream.id)
+    ending.append((stream.id, true))
+  }
+
+  /// A response that is complete before its request: the rest of the request is not wanted (RFC 9113 8.1). Tunnels go on.
+  ///
+  /// curl 7.88 drops a response that it reads together with that reset. So the reset waits for the answer to a PING, by which
+  /// time a short request has ended anyway.
+  private func endSent(_ stream: HTTP2Stream) {
+    stream.state.isEndSent = true
+    if stream.state.hasEnded { return close(stream, code: .noError) }
+    guard role == .server, !stream.isTunnel else { return }
+    guard limits.delaysResetAfterResponse, stream.state.refusal == nil else { return queueReset(of: stream, .noError) }
+    // Neither the pong nor a reset by which the client stops sending is a flood.
+    controlFrames.give(1)
+    resets.give(1)
+    queue.add(ping: Ping.earlyResponse << 32 | UInt64(stream.id))
+  }
+
+  /// Resets the cut streams, once nothing more of them can be sent; false when there are none.
+  private func resetCutStreams() -> Bool {
+    guard !cutStreams.isEmpty else { return false }
+    for (id, code) in exchange(&cutStreams, with: []) {
+      if let stream = streams[id] { queueReset(of: stream, code) }
+    }
+    return true
+  }
+
+  /// A client keeps its queued requests back, so that they can be sent elsewhere.
+  private func sendLastGoAway(_ code: HTTP2Code, into output: inout [UInt8]) {
+    lastGoAwayIsWritten = true
+    if role == .client { queue = FrameQueue() }
+    queue.add(goAway: code, lastStream: role == .server ? lastStream : 0)
+    queue.move(to: &output)
+  }
+}

@@ -1,0 +1,118 @@
+import HTTPCodec
+import Primitives
+
+/// Joins HEADERS and CONTINUATION frames to header blocks, and decodes these into the heads and trailers of streams.
+struct MessageReader {
+  /// What a header block has turned out to be. A head or trailers are then in the stream.
+  enum Section {
+    case request, response, trailers
+    /// A request that is wrong as HTTP, and not as HTTP/2. It gets an answer.
+    case badRequest(MessageError)
+    /// A stream error (RFC 9113 8.1.1).
+    case malformed(MessageError, HTTP2Code)
+  }
+
+  /// The HEADERS frame of a block that is not yet whole. Only its CONTINUATION frames may follow.
+  private(set) var openHead: FrameHead?
+  private var fragments: [UInt8] = []
+  /// Only the small ones are counted. The block's size limits the others.
+  private var continuations: Int = 0
+  private static let smallFragmentBytes: Int = 1000
+  private let continuationsMax: Int
+  private let headBytesMax: Int
+
+  private var decoder: HPACKDecoder = HPACKDecoder()
+  private var requestFields: RequestFields
+  private var responseFields: ResponseFields
+  private let trailerFields: TrailerFields
+
+  init(options: RequestParser.Options, limits: HTTP2Limits) {
+    var options = options
+    options.limits = limits.message
+    requestFields = RequestFields(options: options)
+    responseFields = ResponseFields(limits: limits.message)
+    trailerFields = TrailerFields(limits: limits.message)
+    (continuationsMax, headBytesMax) = (limits.continuations, limits.message.headBytes)
+  }
+
+  // MARK: Frames
+
+  /// The part of a HEADERS frame's payload that belongs to the header block (RFC 9113 6.2).
+  static func fragment(of head: FrameHead, _ payload: Span<UInt8>) throws(HTTP2Error) -> Range<Int> {
+    let start = (head.has(.padded) ? 1 : 0) + (head.has(.priority) ? 5 : 0)
+    guard start <= payload.count else { throw .violation(.frameSizeError) }
+    let end = payload.count - (head.has(.padded) ? Int(payload[0]) : 0)
+    let dependsOnItself = head.has(.priority) && payload.positiveNumber(at: start - 5) == head.stream
+    guard start <= end, !dependsOnItself else { throw .violation(.protocolError) }
+    return start..<end
+  }
+
+  mutating func beginBlock(_ head: FrameHead, _ fragment: Span<UInt8>) {
+    (openHead, continuations) = (head, 0)
+    fragments.append(fragment)
+  }
+
+  /// Returns the HEADERS frame and the whole block after the last CONTINUATION frame.
+  mutating func continueBlock(_ head: FrameHead, _ fragment: Span<UInt8>) throws(HTTP2Error) -> (FrameHead, [UInt8])? {
+    guard let first = openHead, first.stream == head.stream else { throw .violation(.protocolError) }
+    if fragment.count < Self.smallFragmentBytes { continuations += 1 }
+    guard continuations <= continuationsMax,
+      fragments.count + fragment.count <= (continuationsMax + 1) * FrameHead.payloadBytesMax
+    else { throw .flood(.tooManyContinuations) }
+    fragments.append(fragment)
+    guard head.has(.endHeaders) else { return nil }
+    openHead = nil
+    return (first, exchange(&fragments, with: []))
+  }
+
+  // MARK: Blocks
+
+  /// A block that nobody wants still changes the HPACK table.
+  mutating func discard(_ block: Span<UInt8>) throws(HTTP2Error) {
+    do { try decoder.decode(block) { _, _, _ in } } catch { throw .violation(.compressionError) }
+  }
+
+  mutating func read(_ block: Span<UInt8>, into stream: HTTP2Stream, as role: HTTP2Role, ends: Bool) throws(HTTP2Error)
+    -> Section
+  {
+    let isTrailers = stream.state.hasFinalHead
+    let refusal: SectionRefusal?
+    do throws(HPACKError) {
+      if isTrailers {
+        refusal = try trailerFields.decode(block, with: &decoder, into: &stream.trailers)
+      } else if role == .server {
+        refusal = try requestFields.decode(block, with: &decoder, into: &stream.request)
+      } else {
+        refusal = try responseFields.decode(block, with: &decoder, into: &stream.response)
+      }
+    } catch {
+      throw .violation(.compressionError)
+    }
+    do throws(MessageError) {
+      if let refusal { throw refusal.error }
+      if isTrailers { return ends ? .trailers : .malformed(MessageError(.malformedTrailer), .protocolError) }
+      return try role == .server ? finishRequest(of: stream, ends: ends) : finishResponse(of: stream, ends: ends)
+    } catch {
+      guard role == .server, !isTrailers, !error.isMalformedHTTP2 else { return .malformed(error, .protocolError) }
+      // Many references to one large entry of the table are an attack, not a mistake.
+      return (refusal?.surplusBytes ?? 0) <= headBytesMax ? .badRequest(error) : .malformed(error, .enhanceYourCalm)
+    }
+  }
+
+  private mutating func finishRequest(of stream: HTTP2Stream, ends: Bool) throws(MessageError) -> Section {
+    try requestFields.finish(&stream.request, ends: ends)
+    (stream.state.method, stream.state.isExtendedConnect) = (stream.request.method, stream.request.wantsUpgrade)
+    switch stream.request.framing {
+    case .length(let count): stream.state.bodyBytesLeft = count
+    case .none where !stream.request.wantsUpgrade: stream.state.bodyBytesLeft = 0
+    default: break
+    }
+    return .request
+  }
+
+  private func finishResponse(of stream: HTTP2Stream, ends: Bool) throws(MessageError) -> Section {
+    stream.state.bodyBytesLeft = try responseFields.finish(
+      &stream.response, answering: stream.state.method, upgrade: stream.upgrade, ends: ends)
+    return .response
+  }
+}

@@ -1,0 +1,63 @@
+/// The open streams of a session. Identifiers only rise, so a sorted list finds a stream in a few steps, whichever a peer chooses.
+/// Closed streams are used again, with the storage that they have.
+struct StreamTable {
+  private static let spareMax: Int = 128
+
+  /// Closed streams leave gaps in `streams`, which are removed together.
+  private var ids: [Int32] = []
+  private var streams: [HTTP2Stream?] = []
+  private var spare: [HTTP2Stream] = []
+  private(set) var count: Int = 0
+
+  var all: [HTTP2Stream] { streams.compactMap { $0 } }
+
+  subscript(id: Int32) -> HTTP2Stream? {
+    let ids = ids.span
+    var (low, high) = (0, ids.count)
+    while low < high {
+      let middle = (low &+ high) >> 1
+      if ids[middle] < id { low = middle &+ 1 } else { high = middle }
+    }
+    return low < ids.count && ids[low] == id ? streams[low] : nil
+  }
+
+  /// - Parameter id: higher than all before it.
+  mutating func open(_ id: Int32) -> HTTP2Stream {
+    if streams.count >= 2 * count + 32 { removeGaps() }
+    let stream = takeSpare() ?? HTTP2Stream()
+    stream.reset(id: id, slot: streams.count)
+    ids.append(id)
+    streams.append(stream)
+    count += 1
+    return stream
+  }
+
+  /// False if the stream was closed already.
+  mutating func close(_ stream: HTTP2Stream) -> Bool {
+    guard let slot = stream.state.slot else { return false }
+    (streams[slot], stream.state.slot) = (nil, nil)
+    count -= 1
+    if spare.count < Self.spareMax { spare.append(stream) }
+    return true
+  }
+
+  /// A stream that a user still holds must not become another one.
+  private mutating func takeSpare() -> HTTP2Stream? {
+    while var stream = spare.popLast() {
+      if isKnownUniquelyReferenced(&stream) { return stream }
+    }
+    return nil
+  }
+
+  private mutating func removeGaps() {
+    var kept = 0
+    for slot in streams.indices where streams[slot] != nil {
+      streams[slot]?.state.slot = kept
+      streams.swapAt(kept, slot)
+      ids[kept] = ids[slot]
+      kept += 1
+    }
+    streams.removeSubrange(kept...)
+    ids.removeSubrange(kept...)
+  }
+}

@@ -1,0 +1,66 @@
+import Primitives
+
+/// The result of checking a field's name and value by RFC 9113 8.2.1. An HPACK table keeps it with the field, so a repeated
+/// field is checked only once.
+public struct CheckedField: Sendable {
+  enum Kind: UInt8, Sendable {
+    case method, scheme, authority, path, protocolName, status, unknownPseudo
+    case regular, withUnderscore, malformed
+
+    var isPseudo: Bool { rawValue < Self.regular.rawValue }
+  }
+
+  private(set) var hash: UInt32 = 0
+  private(set) var known: KnownHeader = .other
+  private(set) var kind: Kind
+  /// The value has no control byte, and no blank at either end.
+  private(set) var hasValidValue: Bool = false
+
+  init(_ kind: Kind) { (self.kind, hash) = (kind, UInt32(kind.rawValue)) }
+
+  init(_ field: HeaderField) { (kind, hash, known) = (.regular, field.hash, field.known) }
+
+  init(name: Span<UInt8>, value: Span<UInt8>) {
+    self.init(name: name)
+    check(value: value)
+  }
+
+  init(name: Span<UInt8>) {
+    self.init(.regular)
+    if let found = KnownHeaderTable.shared.find(name, ignoring: 0) {
+      (known, hash) = found
+    } else if name.isEmpty || name.count > Int(UInt16.max) {
+      kind = .malformed
+    } else if name[0] == UInt8(ascii: ":") {
+      kind = Self.pseudoKind(of: name)
+    } else {
+      checkToken(name)
+    }
+  }
+
+  mutating func check(value: Span<UInt8>) {
+    hasValidValue =
+      value.isEmpty || HeaderBlock.isFieldValue(value) && !Self.isBlank(value[0]) && !Self.isBlank(value[value.count - 1])
+  }
+
+  private mutating func checkToken(_ name: Span<UInt8>) {
+    hash = HeaderName.hashSeed
+    for i in name.indices {
+      let byte = name[i]
+      guard byte == ByteClass.lowercasedToken[Int(byte)], byte != 0 else { return kind = .malformed }
+      if byte == UInt8(ascii: "_") { kind = .withUnderscore }
+      hash = HeaderName.hashed(hash, byte)
+    }
+  }
+
+  private static func pseudoKind(of name: Span<UInt8>) -> Kind {
+    pseudoNames.first { Bytes.equal(name, $0.name) }?.kind ?? .unknownPseudo
+  }
+
+  private static let pseudoNames: [(name: [UInt8], kind: Kind)] = [
+    (":method", .method), (":scheme", .scheme), (":authority", .authority), (":path", .path), (":protocol", .protocolName),
+    (":status", .status),
+  ].map { (name: String, kind: Kind) in (Array(name.utf8), kind) }
+
+  private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
+}
