@@ -71,6 +71,11 @@ public enum ProxyLimits {
   /// not the ten seconds that Istio gives to any server. To one that is out of the cluster's sight, less: it is a last hope.
   static let connectToNode: Duration = .seconds(3)
   static let connectOutOfSight: Duration = .seconds(1)
+  /// Connections of one worker, source and endpoint up to which a further one is opened for calls beside bulk streams. Each takes
+  /// its own share of a full line.
+  static let connectionsBesideBulk: Int = 4
+  /// How long opening that connection may take on a full line, and the pause between two tries. No call waits for it.
+  static let connectBesideBulk: Duration = .seconds(10)
   /// How long a connection to another node lies idle before it is closed.
   static let meshIdle: Duration = .seconds(3600)
   /// Stands for a timeout that a patch switches off.

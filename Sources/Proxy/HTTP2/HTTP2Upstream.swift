@@ -33,6 +33,9 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var interims = 0
 
   private var failure: UpstreamFailure?
+  /// The observer waits to be told that the connection is there.
+  private var isAnnouncing: Bool = false
+  private var meter: BulkMeter = BulkMeter()
   /// Counts the requests it has carried.
   private var use: UInt64 = 0
 
@@ -44,7 +47,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   var isHTTP2: Bool { true }
   var tls: TLSSession? { connection.tls }
   /// A stream can be opened now; otherwise the observer is told when it can.
-  var isReady: Bool { connection.isReady }
+  var isReady: Bool { connection.isReady && !isAnnouncing }
 
   func reserve(for observer: any UpstreamObserver) {
     self.observer = observer
@@ -58,6 +61,17 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     hasEnded = false
     trailers = nil
     interims = 0
+    meter = BulkMeter()
+  }
+
+  /// For an observer that expects a new connection and has got one that is there: it is told at the end of the turn.
+  func announceSoon() {
+    isAnnouncing = true
+    connection.worker.loop.atEndOfTurn(self)
+  }
+
+  @inline(__always) private func moved(_ count: Int) {
+    if meter.count(count, at: connection.worker.loop.now) { connection.noteBulk() }
   }
 
   // MARK: The request
@@ -103,6 +117,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
     if let stream, !session.write(stream, body) { isFull = true }
+    moved(body.count)
     if isEstablishedTunnel { connection.tunnelWrote() }
   }
 
@@ -147,6 +162,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   func received(_ bytes: UnsafeBufferPointer<UInt8>, of stream: HTTP2Stream) {
     guard let observer, self.stream === stream else { return }
+    moved(bytes.count)
     if isPaused {
       held.append(contentsOf: bytes)
     } else {
@@ -259,6 +275,10 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   }
 
   func turnEnded() {
+    if exchange(&isAnnouncing, with: false), let observer {
+      observer.upstreamConnected(self)
+      return connection.flush()
+    }
     guard let failure else { return }
     self.failure = nil
     let observer = observer
@@ -284,6 +304,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     stream = nil
     waitingHead = nil
     failure = nil
+    isAnnouncing = false
     held.removeAll(keepingCapacity: held.capacity <= ProxyLimits.outputKeptBytes)
     hasEnded = false
     connection.streamReleased(self)

@@ -29,7 +29,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var stream: ByteStream
   private var registration: Registration?
   private var carrier: HTTP2Carrier?
-  private var end: End?
+  private(set) var end: End?
 
   /// Requests that wait for the connection to be there.
   private var waiting: [HTTP2Upstream] = []
@@ -57,6 +57,13 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var isWatchedByKernel = false
   /// The peer has missed a ping and was not heard since: the connection is kept for its idle tunnels alone.
   private var isUnresponsive = false
+
+  /// Until then it counts as busy with a bulk stream, and new requests prefer another connection.
+  private(set) var bulkUntil: Instant = Instant.zero
+  /// Before then, no further connection is opened to relieve this one.
+  var nextRelief: Instant = Instant.zero
+  /// It relieves a connection that works, so a failure to open it does not make the node unreachable.
+  var isRelief: Bool = false
 
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
@@ -177,6 +184,21 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     waitingForSettings.append(request)
     return true
   }
+
+  func settingsArrived() {
+    hasSettings = true
+    for request in exchange(&waitingForSettings, with: []) { request.settingsArrived() }
+  }
+
+  /// The peer takes no more requests.
+  func peerRetired() {
+    isRetired = true
+    worker.http2Upstreams.remove(self)
+    flush()
+  }
+
+  /// Between sites all connections share the borders' own, so a further one would gain nothing.
+  func noteBulk() { if isMesh, route == nil { bulkUntil = worker.loop.now + BulkMeter.interval } }
 
   func flush() { carrier?.flush() }
 
@@ -347,7 +369,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// The connection did not come about, or broke: all requests on it fail.
   private func failed(_ reason: UpstreamFailure.Reason, isSilent: Bool = false) {
     guard phase != .closed else { return }
-    if isMesh, route == nil, phase == .connecting { worker.unreachedNodes?.note(addressText) }
+    if isMesh, route == nil, phase == .connecting, !isRelief { worker.unreachedNodes?.note(addressText) }
     close(reason, isSilent: isSilent)
   }
 
@@ -380,49 +402,6 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     carrier?.close()
     failed(.closed)
   }
-}
-
-// MARK: What the session tells
-
-extension HTTP2UpstreamConnection: HTTP2Events {
-  private func request(of stream: HTTP2Stream) -> HTTP2Upstream? {
-    stream.owner.map { unsafeDowncast($0, to: HTTP2Upstream.self) }
-  }
-
-  func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {
-    request(of: stream)?.responded(stream, ends: ends)
-  }
-
-  func dataArrived(_ bytes: UnsafeBufferPointer<UInt8>, _ stream: HTTP2Stream, on session: HTTP2Session) {
-    request(of: stream)?.received(bytes, of: stream)
-  }
-
-  func messageEnded(_ stream: HTTP2Stream, hasTrailers: Bool, on session: HTTP2Session) {
-    request(of: stream)?.ended(stream, trailers: hasTrailers ? stream.trailers : nil)
-  }
-
-  func streamClosed(_ stream: HTTP2Stream, _ streamEnd: HTTP2StreamEnd, on session: HTTP2Session) {
-    request(of: stream)?.closed(streamEnd, of: stream, connectionEnd: end)
-  }
-
-  func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { request(of: stream)?.canWrite() }
-
-  func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {
-    isRetired = true
-    worker.http2Upstreams.remove(self)
-    flush()
-  }
-
-  func settingsReceived(on session: HTTP2Session) {
-    hasSettings = true
-    let requests = waitingForSettings
-    waitingForSettings = []
-    for request in requests { request.settingsArrived() }
-  }
-
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
-  func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
-  func requestRefused(_ stream: HTTP2Stream, error: MessageError, on session: HTTP2Session) {}
 }
 
 extension HTTP2UpstreamConnection: HTTP2CarrierOwner {

@@ -4,15 +4,25 @@ import SnapshotModel
 import Traffic
 
 /// The HTTP/2 connections of one worker that take requests. Few of them: another is made only when the peer allows no more
-/// streams on those there are.
+/// streams on those there are, or when all of them carry bulk streams to another node.
 struct HTTP2UpstreamPool {
   private var connections: [UpstreamKey: [HTTP2UpstreamConnection]] = [:]
 
-  /// A connection that takes a request, or will when it is there.
-  func connection(for key: UpstreamKey) -> HTTP2UpstreamConnection? {
+  /// A connection that takes a request, or will when it is there. One that is busy is better than one that is not there yet.
+  func connection(for key: UpstreamKey, at now: Instant) -> HTTP2UpstreamConnection? {
     guard let candidates = connections[key] else { return nil }
-    for connection in candidates where connection.hasRoom { return connection }
-    return nil
+    var best: HTTP2UpstreamConnection?
+    for connection in candidates where connection.hasRoom {
+      if connection.isReady, now >= connection.bulkUntil { return connection }
+      if best == nil || connection.isReady && best?.isReady == false { best = connection }
+    }
+    return best
+  }
+
+  /// Whether to open a further connection for small calls, since the best one carries a bulk stream.
+  func needsRelief(_ best: HTTP2UpstreamConnection, at now: Instant) -> Bool {
+    guard now < best.bulkUntil, now >= best.nextRelief, let all = connections[best.key] else { return false }
+    return all.count < ProxyLimits.connectionsBesideBulk && all.allSatisfy(\.isReady)
   }
 
   mutating func add(_ connection: HTTP2UpstreamConnection) { connections[connection.key, default: []].append(connection) }

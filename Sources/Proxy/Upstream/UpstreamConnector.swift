@@ -58,37 +58,52 @@ struct UpstreamConnector {
     worker.connectionQueues.wakeNext(of: load)
   }
 
-  /// A place on a connection to the endpoint, where there is one.
+  /// A place on a connection to the endpoint. Nil where a connection has to be opened.
   func http2Upstream(_ key: UpstreamKey, for observer: any UpstreamObserver) -> HTTP2Upstream? {
-    worker.http2Upstreams.connection(for: key)?.reserve(for: observer)
+    let now = worker.loop.now
+    guard let best = worker.http2Upstreams.connection(for: key, at: now) else { return nil }
+    return worker.http2Upstreams.needsRelief(best, at: now) ? nil : best.reserve(for: observer)
   }
 
-  /// A place on a connection that is made for it. Nil when the cluster has all the connections it may have.
+  /// Opens a connection, and returns a place whose observer is told when it can be used. Nil when the cluster has all the
+  /// connections it may have.
   func openHTTP2Upstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
     _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: Duration,
     preface: [UInt8] = [], from network: IPAddress? = nil,
     for observer: any UpstreamObserver
   ) throws(ProxyError.ConnectFailure) -> HTTP2Upstream? {
-    guard mayConnect(key, policy, load, limits) else { return nil }
-    var terms = UpstreamTerms(policy, load, limits)
-    // Between nodes a connection is only ended by its peer's leaving, or by lying idle for as long as its cluster says.
-    if key.security == .mesh, policy == nil { terms.idleTimeout = ProxyLimits.meshIdle }
-    worker.counters.upstreamConnects += 1
-    worker.counters.upstreamConnections += 1
-    worker.upstreams.opened(key)
-    do throws(ProxyError.ConnectFailure) {
-      let stream = try upstreamStream(
-        to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: network)
-      let connection = HTTP2UpstreamConnection(
-        stream, to: address, by: security.siteRoute, key: key, terms: terms, worker: worker)
-      connection.preface = preface
-      try connection.open(within: timeout)
-      worker.http2Upstreams.add(connection)
-      return connection.reserve(for: observer)
-    } catch {
-      upstreamClosed(key, terms)
-      throw error
+    func open(within timeout: Duration) throws(ProxyError.ConnectFailure) -> HTTP2UpstreamConnection? {
+      guard mayConnect(key, policy, load, limits) else { return nil }
+      var terms = UpstreamTerms(policy, load, limits)
+      // Between nodes a connection is only ended by its peer's leaving, or by lying idle for as long as its cluster says.
+      if key.security == .mesh, policy == nil { terms.idleTimeout = ProxyLimits.meshIdle }
+      worker.counters.upstreamConnects += 1
+      worker.counters.upstreamConnections += 1
+      worker.upstreams.opened(key)
+      do throws(ProxyError.ConnectFailure) {
+        let stream = try upstreamStream(
+          to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: network)
+        let connection = HTTP2UpstreamConnection(
+          stream, to: address, by: security.siteRoute, key: key, terms: terms, worker: worker)
+        connection.preface = preface
+        try connection.open(within: timeout)
+        worker.http2Upstreams.add(connection)
+        return connection
+      } catch {
+        upstreamClosed(key, terms)
+        throw error
+      }
     }
+    let now = worker.loop.now
+    guard let busy = worker.http2Upstreams.connection(for: key, at: now), now < busy.bulkUntil else {
+      return try open(within: timeout)?.reserve(for: observer)
+    }
+    // The new connection is for later calls: a handshake on a full line would delay this one more than the bulk stream does.
+    busy.nextRelief = now + ProxyLimits.connectBesideBulk
+    try? open(within: ProxyLimits.connectBesideBulk)?.isRelief = true
+    let place = busy.reserve(for: observer)
+    place.announceSoon()
+    return place
   }
 }

@@ -8,6 +8,7 @@ import http.client
 import json
 import socket
 import statistics
+import subprocess
 import threading
 import time
 from concurrent import futures
@@ -122,6 +123,29 @@ def test_small_calls_overtake_a_download_between_two_nodes(lab, timed):
         judge(timed, "within a site at 2 Mbit/s", seconds, beside_a_download(files, files))
     finally:
         shell("east", "tc qdisc del dev h1 root")
+
+
+def test_a_node_stays_reachable_where_only_the_further_connection_is_refused(lab):
+    needs.programs("tc", "nft")
+    east, near = lab.east, lab.east.host("n1")
+    notes, far = Way(east.client("n1", "reader").connect, "notes"), f"ip daddr {east.addresses['n2']} tcp dport 15008"
+
+    def run(command):
+        with inside(near):
+            return subprocess.run(command, shell=True, check=True, capture_output=True, text=True).stdout
+
+    with notes.open() as connection:
+        notes.seconds(connection)
+    run(f"nft 'add table inet wall; add chain inet wall out {{ type filter hook output priority 0; }}; "
+        f"add rule inet wall out {far} tcp flags syn counter reject with tcp reset'")
+    shell("east", f"tc qdisc add dev h1 root tbf rate {SLOW}bps burst 4000 latency 100ms")
+    try:
+        beside_a_download(notes, notes, notes)
+        assert "packets 0 " not in run("nft list table inet wall")
+        assert "unreachable" not in east.command("services")
+    finally:
+        shell("east", "tc qdisc del dev h1 root")
+        run("nft delete table inet wall")
 
 
 def test_a_download_on_a_fast_line(lab, timed):

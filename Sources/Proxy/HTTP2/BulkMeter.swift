@@ -1,0 +1,28 @@
+import Primitives
+
+/// Recognises a stream that keeps its connection busy, such as a download. A small call on the same TCP connection would wait
+/// behind everything that the kernel holds of it.
+struct BulkMeter: Sendable {
+  /// A bulk stream moves this much within `interval`: 256 kbit/s or more.
+  private static let stepBytes: Int = 32 << 10
+  static let interval: Duration = .seconds(1)
+  /// A shorter transfer is over before another connection would pay.
+  private static let durationMin: Duration = .milliseconds(250)
+
+  private var bytes: Int = 0
+  /// The ends of the last step, and of the first of those that followed each other without a pause.
+  private var lastStep: Instant?
+  private var firstStep: Instant = Instant.zero
+
+  /// Counts body bytes of either direction. True when they complete a step of a bulk stream.
+  @inline(__always) mutating func count(_ moved: Int, at now: @autoclosure () -> Instant) -> Bool {
+    bytes &+= moved
+    return bytes >= Self.stepBytes && step(at: now())
+  }
+
+  private mutating func step(at now: Instant) -> Bool {
+    if lastStep.map({ now - $0 > Self.interval }) ?? true { firstStep = now }
+    (bytes, lastStep) = (0, now)
+    return now - firstStep >= Self.durationMin
+  }
+}
