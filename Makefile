@@ -138,6 +138,9 @@ soak: load ## memory under mixed load: MINUTES=n (60)
 counts: load ## check what a request costs in instructions, system calls and allocations: WRITE=1 (valgrind)
 	$(call python) Tests/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write) $(OPTIONS)
 
+function-order: load ## list the functions of a request, which the linker then puts next to each other (valgrind)
+	$(call python) Tests/Load/function_order.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+
 bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 endpoints cost until they are served
 	$(compile) -c release --static-swift-stdlib --product bench-compile
 	$(RELEASE)/bench-compile

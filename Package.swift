@@ -19,16 +19,22 @@ let strict: [SwiftSetting] =
   ] + (isUnoptimised ? [.unsafeFlags(["-Onone"] + unverified)] : [])
   // Backtraces need only lines. The checks of exclusive access are a tenth of a request's instructions; all Swift tests have them.
   + release(["-Xfrontend", "-gline-tables-only", "-enforce-exclusivity=unchecked"] + unverified)
+  // The linker can then order the functions, and drop or merge each by itself.
+  + release(["-Xfrontend", "-function-sections"])
 /// Flags of the optimised build.
 func release(_ flags: [String]) -> [SwiftSetting] { isUnoptimised ? [] : [.unsafeFlags(flags, .when(configuration: .release))] }
 /// Code that runs once for each change, not once for each request: small, because what is mapped of the program is most
 /// of an idle node's memory. The two passes for tight loops would take an eighth of the optimiser's time.
 let small = release(["-Osize"] + ["loop-invariant-code-motion", "bcopts"].flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] })
+/// The functions of a request lie next to each other. `make function-order` writes the list.
+let functionOrder = [
+  "--symbol-ordering-file=\(Context.packageDirectory)/Sources/mesh-node/function-order.txt", "--no-warn-symbol-ordering",
+]
 /// Nothing looks up symbols of the program, and equal functions are kept once. Packed relocations would need glibc 2.36.
 let compact: [LinkerSetting] = [
   .unsafeFlags(
     ["-use-ld=lld"]
-      + ["--icf=all", "--exclude-libs=ALL", "--no-export-dynamic"].flatMap { ["-Xlinker", $0] },
+      + (["--icf=all", "--exclude-libs=ALL", "--no-export-dynamic"] + functionOrder).flatMap { ["-Xlinker", $0] },
     .when(configuration: .release))
 ]
 /// Deliberate faults that the simulation has to catch (`make mutations`).
@@ -179,7 +185,7 @@ let package = Package(
         "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
         "CLinux", "Capture", "SnapshotModel", "EnvoyAPI", "Sites", "Problems", "COlderGlibc",
       ],
-      swiftSettings: strict + small, linkerSettings: isUnoptimised ? [] : compact),
+      exclude: ["function-order.txt"], swiftSettings: strict + small, linkerSettings: isUnoptimised ? [] : compact),
     .executableTarget(
       name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "COlderGlibc"],
       exclude: ["Config"], resources: [], swiftSettings: strict),
@@ -201,9 +207,8 @@ let package = Package(
       name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
       path: "Tests/Load",
       exclude: [
-        "bench.py", "builds.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "page.py", "pairs.py", "peers.py",
-        "soak.py", "tables.py",
-        "turns.py",
+        "bench.py", "builds.py", "counts.py", "counts.json", "function_order.py", "go_peers.py", "overhead.py", "page.py",
+        "pairs.py", "peers.py", "soak.py", "tables.py", "turns.py",
       ],
       swiftSettings: strict),
     .executableTarget(
