@@ -137,7 +137,7 @@ extension HTTP2Session {
   public func shutDown() {
     guard failure == nil, shutdown == .none else { return }
     if role == .client { return finishShutdown() }
-    (isDraining, shutdown) = (true, .announced)
+    shutdown = .announced
     queue.add(goAway: .noError, lastStream: .max)
     queue.add(ping: Ping.shutdown)
   }
@@ -145,7 +145,7 @@ extension HTTP2Session {
   /// The second step of `shutDown`, for a caller that does not want to wait for the peer.
   public func finishShutdown() {
     guard failure == nil, shutdown != .final else { return }
-    (isDraining, shutdown) = (true, .final)
+    shutdown = .final
     queue.add(goAway: .noError, lastStream: role == .server ? lastStream : 0)
   }
 

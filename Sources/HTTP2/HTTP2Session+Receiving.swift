@@ -154,7 +154,7 @@ extension HTTP2Session {
     if payload == Ping.shutdown {
       if shutdown == .announced { finishShutdown() }
     } else if payload == Ping.flight {
-      flight?.acknowledge(at: now)
+      flight.acknowledge(at: now)
       probeFlight()
     } else if role == .server, payload >> 32 == Ping.earlyResponse {
       if let stream = streams[Int32(truncatingIfNeeded: payload)], stream.state.isEndSent { queueReset(of: stream, .noError) }
@@ -165,7 +165,7 @@ extension HTTP2Session {
 
   private func takeGoAway(lastStream: Int32, _ code: HTTP2Code) {
     let isLower = lastStream < peerLastStream ?? .max
-    (isDraining, peerLastStream) = (true, min(lastStream, peerLastStream ?? .max))
+    peerLastStream = min(lastStream, peerLastStream ?? .max)
     if role == .client, isLower {
       for stream in streams.all where stream.id > lastStream { close(stream, code: .refusedStream) }
     }

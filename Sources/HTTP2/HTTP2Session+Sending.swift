@@ -17,7 +17,7 @@ extension HTTP2Session {
     probeFlight()
   }
 
-  func probeFlight() { if flight?.probe(at: now) == true { queue.add(ping: Ping.flight) } }
+  func probeFlight() { if limits.limitsFlight, flight.probe(at: now) { queue.add(ping: Ping.flight) } }
 
   /// Appends frames to `output` until nothing waits or it holds `limit` bytes. Heads and control frames go beyond the limit, and
   /// bodies by at most one frame.
@@ -57,7 +57,7 @@ extension HTTP2Session {
 
   /// Sends one DATA frame. False if no stream can send.
   private func sendData(into output: inout [UInt8], atMost bytesMax: Int) -> Bool {
-    let room = min(bytesMax, sendWindow, limits.limitsFlight ? flight?.room ?? 0 : .max)
+    let room = min(bytesMax, sendWindow, limits.limitsFlight ? flight.room : .max)
     guard room > 0, let id = turns.take() else { return false }
     guard let stream = streams[id] else { return true }
     stream.state.hasTurn = false
@@ -76,7 +76,7 @@ extension HTTP2Session {
     bufferedBytes -= length
     controlFrames.give(Self.controlFramesPerWork)
     if limits.limitsFlight {
-      flight?.send(length)
+      flight.send(length)
       probeFlight()
     }
     if ends { endSent(stream) } else if isLast { queueEnd(of: stream) } else { giveTurn(to: stream) }

@@ -31,7 +31,7 @@ public final class HTTP2Session {
   /// Why the session ended by its own decision or for the peer's errors; nil while it is well.
   public internal(set) var failure: HTTP2Error?
   /// The peer sent GOAWAY, or we did: no new streams.
-  public internal(set) var isDraining: Bool = false
+  public var isDraining: Bool { shutdown != .none || peerLastStream != nil }
   /// Body bytes of all streams that wait to be framed.
   public internal(set) var bufferedBytes: Int = 0
   /// The connection's window opens as the users of its streams consume, and not as bytes are taken off the wire: bounds what a
@@ -70,7 +70,8 @@ public final class HTTP2Session {
   var cutStreams: [(id: Int32, code: HTTP2Code)] = []
   var turns: SendTurns = SendTurns()
   var sendWindow: Int = ReceiveWindow.initialSize
-  var flight: FlightWindow?
+  /// Used only with `HTTP2Limits.limitsFlight`.
+  var flight: FlightWindow = FlightWindow()
   /// Client: the last stream whose request has left the session.
   var lastSentStream: Int32 = 0
   var lastGoAwayIsWritten: Bool = false
@@ -85,7 +86,6 @@ public final class HTTP2Session {
     messages = MessageReader(options: options, limits: limits)
     resets = FloodBudget(burst: limits.resetBurst, perSecond: limits.resetsPerSecond)
     controlFrames = FloodBudget(burst: limits.controlFrameBurst, perSecond: limits.controlFramesPerSecond)
-    if limits.limitsFlight { flight = FlightWindow() }
     queuePreface()
   }
 

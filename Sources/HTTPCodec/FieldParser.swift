@@ -38,14 +38,8 @@ extension HeaderBlock {
 
   @inline(__always) private static func checkedHash(of name: Span<UInt8>, allowUnderscores: Bool) throws(MessageError) -> UInt32
   {
-    var hash = HeaderName.hashSeed
-    for i in name.indices {
-      let lowercased = ByteClass.lowercasedToken[Int(name[i])]
-      guard lowercased != 0 else { throw MessageError(.malformedFieldName) }
-      hash = HeaderName.hashed(hash, lowercased)
-    }
+    guard let hash = HeaderName.hash(ofToken: name, allowsUppercase: true) else { throw MessageError(.malformedFieldName) }
     if !allowUnderscores, Bytes.contains(name, 0x5F) { throw MessageError(.underscoreInName) }
-    guard !name.isEmpty, name.count <= Int(UInt16.max) else { throw MessageError(.malformedFieldName) }
     return hash
   }
 

@@ -126,8 +126,21 @@ public struct HeaderName: Hashable, Sendable {
     for i in name.indices { hash = hashed(hash, ASCII.lowercased(name[i])) }
     return hash
   }
-  static let hashSeed: UInt32 = 0x811C_9DC5
-  @inline(__always) static func hashed(_ hash: UInt32, _ lowercased: UInt8) -> UInt32 {
+
+  /// The same for a name that a peer has sent; nil unless it is a token that fits a `HeaderField`.
+  @inline(__always) static func hash(ofToken name: Span<UInt8>, allowsUppercase: Bool) -> UInt32? {
+    guard !name.isEmpty, name.count <= Int(UInt16.max) else { return nil }
+    var hash = hashSeed
+    for i in name.indices {
+      let lowercased = ByteClass.lowercasedToken[Int(name[i])]
+      guard lowercased != 0, allowsUppercase || lowercased == name[i] else { return nil }
+      hash = hashed(hash, lowercased)
+    }
+    return hash
+  }
+
+  private static let hashSeed: UInt32 = 0x811C_9DC5
+  @inline(__always) private static func hashed(_ hash: UInt32, _ lowercased: UInt8) -> UInt32 {
     (hash ^ UInt32(lowercased)) &* 0x0100_0193
   }
 }

@@ -219,7 +219,7 @@ extension GatewayListener {
 }
 
 extension RouteTable {
-  func index(ofPort port: UInt16) -> Int? {
+  package func index(ofPort port: UInt16) -> Int? {
     var low = 0
     var high = ports.count
     while low < high {

@@ -1,5 +1,6 @@
 import Primitives
 import SnapshotModel
+import Traffic
 
 /// The routes of one target of a gRPC channel.
 struct GRPCRoutes {
@@ -31,7 +32,7 @@ struct GRPCRoutes {
     if let colon = target.lastIndex(of: ":"), let number = UInt16(target[target.index(after: colon)...]) {
       (host, port) = (target[..<colon], number)
     }
-    guard let index = table.ports.firstIndex(where: { $0.port == port }) else { return nil }
+    guard let index = table.index(ofPort: port) else { return nil }
     let name = Array(host.lowercased().utf8)
     return table.virtualHost(for: name.span, onPort: index).map { table.ports[index].virtualHosts[$0] }
   }

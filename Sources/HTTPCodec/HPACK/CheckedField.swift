@@ -29,28 +29,18 @@ public struct CheckedField: Sendable {
     self.init(.regular)
     if let found = KnownHeaderTable.shared.find(name, ignoring: 0) {
       (known, hash) = found
-    } else if name.isEmpty || name.count > Int(UInt16.max) {
-      kind = .malformed
-    } else if name[0] == UInt8(ascii: ":") {
+    } else if !name.isEmpty, name[0] == UInt8(ascii: ":") {
       kind = Self.pseudoKind(of: name)
+    } else if let hash = HeaderName.hash(ofToken: name, allowsUppercase: false) {
+      (self.hash, kind) = (hash, Bytes.contains(name, UInt8(ascii: "_")) ? .withUnderscore : .regular)
     } else {
-      checkToken(name)
+      kind = .malformed
     }
   }
 
   mutating func check(value: Span<UInt8>) {
     hasValidValue =
       value.isEmpty || HeaderBlock.isFieldValue(value) && !Self.isBlank(value[0]) && !Self.isBlank(value[value.count - 1])
-  }
-
-  private mutating func checkToken(_ name: Span<UInt8>) {
-    hash = HeaderName.hashSeed
-    for i in name.indices {
-      let byte = name[i]
-      guard byte == ByteClass.lowercasedToken[Int(byte)], byte != 0 else { return kind = .malformed }
-      if byte == UInt8(ascii: "_") { kind = .withUnderscore }
-      hash = HeaderName.hashed(hash, byte)
-    }
   }
 
   private static func pseudoKind(of name: Span<UInt8>) -> Kind {
