@@ -63,6 +63,9 @@ public enum ProxyLimits {
   static let pingTimeOfNode: Duration = .seconds(3)
   /// The borders notice a silent line or node first.
   static let pingTimeOfSite: Duration = .seconds(30)
+  /// Together, the three seconds of the borders.
+  static let silenceOfRetiredSite: Duration = .seconds(1)
+  static let pingTimeOfRetiredSite: Duration = .seconds(2)
   /// A response up to this size has no reason to take longer than its head, so a release judges its whole time.
   static let shortResponseBytes: UInt64 = 64 << 10
   /// 200 Mbit/s for one stream at a round trip of 80 ms.
@@ -74,7 +77,8 @@ public enum ProxyLimits {
   /// Connections of one worker, source and endpoint up to which a further one is opened for calls beside bulk streams. Each takes
   /// its own share of a full line.
   static let connectionsBesideBulk: Int = 4
-  /// How long opening that connection may take on a full line, and the pause between two tries. No call waits for it.
+  /// How long opening that connection may take on a full line, and the pause between two tries. Calls wait for it only while
+  /// the busy connection has no room.
   static let connectBesideBulk: Duration = .seconds(10)
   /// How long a connection to another node lies idle before it is closed.
   static let meshIdle: Duration = .seconds(3600)

@@ -74,10 +74,15 @@ final class SiteLink: WireOwner {
   func closeLanes() { for lane in lanes { lane.wire.close("its link has ended") } }
 
   func tick() {
-    if !isClosed, channel.isSilent(at: loop.now) { return wire.close("no answer") }
+    closeIfSilent()
+    // The calls on this link wait until it ends, so that must not depend on the next tick.
+    let rest: Duration = channel.heardAt + SiteLimits.silence - loop.now
+    if !isClosed, rest < BorderLimits.tick { loop.schedule(after: rest) { [self] in closeIfSilent() } }
     for lane in lanes { lane.tick() }
     wire.flush()
   }
+
+  private func closeIfSilent() { if channel.isSilent(at: loop.now) { wire.close("no answer") } }
 
   func wireOpened() {}
 

@@ -177,9 +177,11 @@ extension Exchange {
     let network = cluster?.discovery == .originalDestination ? caller.port.network : nil
     do throws(ProxyError.ConnectFailure) {
       if http2 {
-        attempt.upstream = try worker.connector.openHTTP2Upstream(
+        let place = try worker.connector.openHTTP2Upstream(
           key, to: address, security, policy, load, limits, state, within: timeout, preface: attempt.preface, from: network,
           for: self)
+        attempt.upstream = place
+        if let place, place.isReady { return send(on: place) }
       } else {
         let connection = try worker.connector.openUpstream(
           key, to: address, security, policy, load, limits, state, preface: attempt.preface, from: network)

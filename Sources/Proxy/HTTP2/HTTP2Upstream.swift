@@ -33,8 +33,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var interims = 0
 
   private var failure: UpstreamFailure?
-  /// The observer waits to be told that the connection is there.
-  private var isAnnouncing: Bool = false
   private var meter: BulkMeter = BulkMeter()
   /// Counts the requests it has carried.
   private var use: UInt64 = 0
@@ -47,7 +45,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   var isHTTP2: Bool { true }
   var tls: TLSSession? { connection.tls }
   /// A stream can be opened now; otherwise the observer is told when it can.
-  var isReady: Bool { connection.isReady && !isAnnouncing }
+  var isReady: Bool { connection.isReady }
 
   func reserve(for observer: any UpstreamObserver) {
     self.observer = observer
@@ -62,12 +60,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     trailers = nil
     interims = 0
     meter = BulkMeter()
-  }
-
-  /// For an observer that expects a new connection and has got one that is there: it is told at the end of the turn.
-  func announceSoon() {
-    isAnnouncing = true
-    connection.worker.loop.atEndOfTurn(self)
   }
 
   @inline(__always) private func moved(_ count: Int) {
@@ -90,12 +82,10 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   private func open(_ head: borrowing RequestHead) {
     openedAt = connection.worker.loop.now
-    guard head.fitsHPACK, session.canSend(head.headers) else {
-      return fail(soon: UpstreamFailure(.malformed(.unfitForHPACK), isSent: false))
-    }
     let ends = head.framing == .none && !head.wantsUpgrade && head.method != .connect
-    guard let stream = session.request(head, ends: ends, owner: self) else {
-      return fail(soon: UpstreamFailure(.notProcessed, isSent: false))
+    guard head.fitsHPACK, let stream = session.request(head, ends: ends, owner: self) else {
+      let isFit = head.fitsHPACK && session.canSend(head.headers)
+      return fail(soon: UpstreamFailure(isFit ? .notProcessed : .malformed(.unfitForHPACK), isSent: false))
     }
     self.stream = stream
     requestIsWhole = ends
@@ -275,10 +265,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   }
 
   func turnEnded() {
-    if exchange(&isAnnouncing, with: false), let observer {
-      observer.upstreamConnected(self)
-      return connection.flush()
-    }
     guard let failure else { return }
     self.failure = nil
     let observer = observer
@@ -304,7 +290,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     stream = nil
     waitingHead = nil
     failure = nil
-    isAnnouncing = false
     held.removeAll(keepingCapacity: held.capacity <= ProxyLimits.outputKeptBytes)
     hasEnded = false
     connection.streamReleased(self)

@@ -46,11 +46,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var timer = TimerToken.none
   private var idleSince: Instant
   private let openedAt: Instant
-  private var lastReceived: Instant
-  /// Until when an answer to a ping has to come.
-  private var pingDeadline = Instant.distantFuture
-  /// The timer looks for silence.
-  private var isWatching = false
+  private var silence: SilenceWatch
   /// Established tunnels among the active streams, and when one of them last sent something.
   private var tunnels = 0
   private var tunnelWroteAt = Instant.zero
@@ -62,8 +58,6 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private(set) var bulkUntil: Instant = Instant.zero
   /// Before then, no further connection is opened to relieve this one.
   var nextRelief: Instant = Instant.zero
-  /// It relieves a connection that works, so a failure to open it does not make the node unreachable.
-  var isRelief: Bool = false
 
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
@@ -90,7 +84,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     if route != nil { (limits.streamWindow, limits.limitsFlight) = (ProxyLimits.streamWindowOfSite, true) }
     session = HTTP2Session(.client, limits: limits)
     openedAt = worker.loop.now
-    lastReceived = openedAt
+    silence = SilenceWatch(of: route != nil ? .site : isMesh ? .node : .application, keepAlive: terms.keepAlive, at: openedAt)
     idleSince = openedAt
   }
 
@@ -107,6 +101,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   // MARK: Requests
 
   var isReady: Bool { phase == .ready }
+  var works: Bool { phase == .ready && !isUnresponsive }
 
   /// Another request can be put on it, now or once it is there.
   var hasRoom: Bool {
@@ -141,29 +136,21 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   func tunnelWrote() {
     tunnelWroteAt = worker.loop.now
-    if isMesh, !isWatching, !isUnresponsive, terms.keepAlive == nil, phase == .ready { expectAnswer() }
+    if isMesh, works, terms.keepAlive == nil { expectAnswer() }
   }
 
-  /// Somebody waits for the peer.
-  private var isAwaited: Bool { !isUnresponsive && (active > tunnels || tunnels > 0 && tunnelWroteAt >= lastReceived) }
+  private var requests: [HTTP2Upstream] { session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) } }
 
+  /// Somebody waits for the peer. On a retired connection to another site, only those count who could go another way.
+  private var isAwaited: Bool {
+    guard !isUnresponsive else { return false }
+    if route != nil, isRetired { return requests.contains(where: \.canBeSentAgain) }
+    return active > tunnels || tunnels > 0 && tunnelWroteAt >= silence.heardAt
+  }
+
+  /// A peer that was silent for long may be gone without a word, so a PING goes along with the request.
   @inline(__always) private func expectAnswer() {
-    guard pingDeadline == .distantFuture else { return }
-    let now = worker.loop.now
-    // A peer that was silent for long may be gone without a word: a sign of life is asked for along with the request.
-    if silence(now) > silenceMax {
-      ask(now, within: pingTime)
-      schedule(pingTime)
-    } else if isMesh, !isWatching, terms.keepAlive == nil {
-      isWatching = true
-      schedule(silenceMax)
-    }
-  }
-
-  /// Applications may take frequent pings for an attack (gRPC, `too_many_pings`); nodes do not.
-  private var silenceMax: Duration { isMesh ? ProxyLimits.silenceOfNode : ProxyLimits.silenceBeforePing }
-  private var pingTime: Duration {
-    route != nil && !isRetired ? ProxyLimits.pingTimeOfSite : isMesh ? ProxyLimits.pingTimeOfNode : ProxyLimits.pingTime
+    if silence.needsLook(at: worker.loop.now) { setTimer(withRequest: true) }
   }
 
   func streamReleased(_ request: HTTP2Upstream) {
@@ -192,8 +179,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   /// The peer takes no more requests.
   func peerRetired() {
-    isRetired = true
-    worker.http2Upstreams.remove(self)
+    leavePool()
     flush()
   }
 
@@ -221,10 +207,18 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// Takes no more requests, and ends with the last of those it has.
   func retire() {
     guard !isRetired else { return }
-    isRetired = true
-    worker.http2Upstreams.remove(self)
+    leavePool()
     if phase == .ready { session.shutDown() }
     flush()
+  }
+
+  private func leavePool() {
+    guard !exchange(&isRetired, with: true) else { return }
+    worker.http2Upstreams.remove(self)
+    // Only the connections in the pool are told when the ways to their site change.
+    guard route != nil else { return }
+    silence.retire()
+    if phase == .ready { schedule(.zero) }
   }
 
   // MARK: Connecting
@@ -270,11 +264,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     }
     self.carrier = carrier
     phase = .ready
-    lastReceived = worker.loop.now
-    schedule(min(terms.idleTimeout, terms.maxDuration ?? terms.idleTimeout, terms.keepAlive?.interval ?? terms.idleTimeout))
-    let requests = waiting
-    waiting = []
-    for request in requests { request.observer?.upstreamConnected(request) }
+    silence.hear(at: worker.loop.now)
+    setTimer(withRequest: false)
+    for request in exchange(&waiting, with: []) { request.observer?.upstreamConnected(request) }
     if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
   }
 
@@ -294,72 +286,41 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     case .closed: return
     case .ready: break
     }
-    if now >= pingDeadline {
-      // This node may have been the one that stood still.
-      carrier?.ready(.readable)
-      guard phase == .ready else { return }
-      if pingDeadline != .distantFuture { missedPing() }
-      guard phase == .ready else { return }
-    }
-    askIfSilent(now)
-    var next = pingDeadline == .distantFuture ? terms.idleTimeout : pingDeadline - now
-    if active == 0 {
-      let rest = idleSince + terms.idleTimeout - now
-      if rest <= .zero { return retire() }
-      next = min(next, rest)
-    }
-    if let maxDuration = terms.maxDuration {
-      let rest = openedAt + maxDuration - now
-      if rest <= .zero { return retire() }
-      next = min(next, rest)
-    }
-    if let watch, pingDeadline == .distantFuture { next = min(next, watch.interval - silence(now)) }
-    isWatching = isMesh && isAwaited
-    schedule(max(next, ProxyLimits.idleCheckMin))
+    // This node may have been the one that stood still.
+    if silence.missed(at: now) != nil { carrier?.ready(.readable) }
+    if phase == .ready, let ping = silence.missed(at: now) { missed(ping) }
+    guard phase == .ready else { return }
+    if now >= retiresAt { retire() }
+    setTimer(withRequest: false)
   }
 
-  /// How long the peer has said nothing.
-  private func silence(_ now: Instant) -> Duration { now - max(lastReceived, openedAt) }
-
-  /// How the peer's silence is watched: as the operator says, and another node's while requests wait for it.
-  private var watch: HTTP2KeepAlive? {
-    if let written = terms.keepAlive { return written }
-    return isMesh && isAwaited ? HTTP2KeepAlive(interval: silenceMax, timeout: pingTime) : nil
+  private var retiresAt: Instant {
+    guard !isRetired else { return .distantFuture }
+    let idleEnd = active == 0 ? idleSince + terms.idleTimeout : .distantFuture
+    return min(idleEnd, terms.maxDuration.map { openedAt + $0 } ?? .distantFuture)
   }
 
-  private func askIfSilent(_ now: Instant) {
-    guard let watch, pingDeadline == .distantFuture, silence(now) >= watch.interval else { return }
-    ask(now, within: watch.timeout)
-    flush()
-  }
-
-  private func ask(_ now: Instant, within limit: Duration) {
-    pingDeadline = now + limit
-    session.ping(0)
-  }
-
-  /// The ways to its site have changed. If its own falls silent, the requests that can be sent again take another. It hears of no
-  /// later change, such as that of the next border which finds the same line silent.
-  func leaveOldWay() {
+  /// Sends a PING if one is due.
+  private func setTimer(withRequest: Bool) {
     let now = worker.loop.now
-    let isSilent = pingDeadline != .distantFuture && silence(now) >= ProxyLimits.silenceOfNode
-    retire()
-    guard phase == .ready, active > 0 else { return }
-    guard !isSilent else { return missedPing() }
-    let rest = max(ProxyLimits.pingTimeOfNode - silence(now), ProxyLimits.pingTimeOfNode - ProxyLimits.silenceOfNode)
-    ask(now, within: rest)
-    schedule(rest)
+    let (sendsPing, again) = silence.look(at: now, isAwaited: isAwaited, withRequest: withRequest)
+    if sendsPing {
+      session.ping(0)
+      flush()
+    }
+    let next = min(now + min(again ?? terms.idleTimeout, terms.idleTimeout), retiresAt)
+    schedule(max(next - now, ProxyLimits.idleCheckMin))
   }
 
   /// Fails what waits for the peer. Tunnels to another node stay, as plain TCP connections would. To another site, where lines pause
   /// for longer, so does all else that cannot be sent again; the borders end that if the line stays silent.
-  private func missedPing() {
-    let requests = session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) }
+  private func missed(_ ping: SilenceWatch.Ping) {
+    let requests = requests
     let awaiting = requests.filter { route == nil ? !$0.isEstablishedTunnel : $0.canBeSentAgain }
-    guard isMesh, terms.keepAlive == nil, awaiting.count < requests.count else { return lose(.reset, isSilent: true) }
+    guard isMesh, !ping.isKeepAlive, awaiting.count < requests.count else { return lose(.reset, isSilent: true) }
     isUnresponsive = true
-    pingDeadline = .distantFuture
-    for request in awaiting { request.abandon(End(reason: .reset, lastReceived: lastReceived, isSilent: true)) }
+    silence.forgetPing()
+    for request in awaiting { request.abandon(End(reason: .reset, lastReceived: silence.heardAt, isSilent: true)) }
     flushTouched()
     flush()
   }
@@ -369,7 +330,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// The connection did not come about, or broke: all requests on it fail.
   private func failed(_ reason: UpstreamFailure.Reason, isSilent: Bool = false) {
     guard phase != .closed else { return }
-    if isMesh, route == nil, phase == .connecting, !isRelief { worker.unreachedNodes?.note(addressText) }
+    if isMesh, route == nil, phase == .connecting, !worker.http2Upstreams.reaches(key) {
+      worker.unreachedNodes?.note(addressText)
+    }
     close(reason, isSilent: isSilent)
   }
 
@@ -387,7 +350,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     registration = nil
     stream.close()
     worker.connector.upstreamClosed(key, terms)
-    end = End(reason: reason, lastReceived: lastReceived, isSilent: isSilent)
+    end = End(reason: reason, lastReceived: silence.heardAt, isSilent: isSilent)
     session.connectionLost()
     let requests = waiting + waitingForSettings
     waiting = []
@@ -406,8 +369,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
 extension HTTP2UpstreamConnection: HTTP2CarrierOwner {
   func carrierReceived(_ carrier: HTTP2Carrier) {
-    lastReceived = worker.loop.now
-    pingDeadline = .distantFuture
+    silence.hear(at: worker.loop.now)
     isUnresponsive = false
     flushTouched()
   }
@@ -422,7 +384,6 @@ extension HTTP2UpstreamConnection: HTTP2CarrierOwner {
 
   func carrier(_ carrier: HTTP2Carrier, failed error: HTTP2Error) {
     worker.counters.http2Errors += 1
-    worker.http2Upstreams.remove(self)
-    isRetired = true
+    leavePool()
   }
 }

@@ -25,6 +25,8 @@ struct HTTP2UpstreamPool {
     return all.count < ProxyLimits.connectionsBesideBulk && all.allSatisfy(\.isReady)
   }
 
+  func reaches(_ key: UpstreamKey) -> Bool { connections[key]?.contains(where: \.works) == true }
+
   mutating func add(_ connection: HTTP2UpstreamConnection) { connections[connection.key, default: []].append(connection) }
 
   mutating func remove(_ connection: HTTP2UpstreamConnection) {

@@ -31,7 +31,7 @@ enum ForeignAdmission {
     if state.foreign?.admit(session) != true {
       connection.shutDown()
     } else if state.foreign?.paths[site]?.number != connection.paths {
-      connection.leaveOldWay()
+      connection.retire()
     }
   }
 }

@@ -65,8 +65,8 @@ struct UpstreamConnector {
     return worker.http2Upstreams.needsRelief(best, at: now) ? nil : best.reserve(for: observer)
   }
 
-  /// Opens a connection, and returns a place whose observer is told when it can be used. Nil when the cluster has all the
-  /// connections it may have.
+  /// Opens a connection, and returns a place. Unless that `isReady`, its observer is told when it is. Nil when the cluster has
+  /// all the connections it may have.
   func openHTTP2Upstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
     _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: Duration,
@@ -101,9 +101,7 @@ struct UpstreamConnector {
     }
     // The new connection is for later calls: a handshake on a full line would delay this one more than the bulk stream does.
     busy.nextRelief = now + ProxyLimits.connectBesideBulk
-    try? open(within: ProxyLimits.connectBesideBulk)?.isRelief = true
-    let place = busy.reserve(for: observer)
-    place.announceSoon()
-    return place
+    _ = try? open(within: ProxyLimits.connectBesideBulk)
+    return busy.reserve(for: observer)
   }
 }

@@ -14,7 +14,9 @@ import re
 import signal
 import socket
 import statistics
+import subprocess
 import time
+from concurrent import futures
 
 import pytest
 from mesh import eventually
@@ -111,6 +113,29 @@ def test_one_of_two_borders_fails(lab, fault, report):
             site.restart(f"n{number}") if fault == "is killed" else site.network.cut_addresses.clear()
             settle(lab)
     report(f"one of two borders {fault}: the slowest of {len(there.calls + back.calls)} GETs", max(there.slowest, back.slowest), 4)
+
+
+@pytest.mark.parametrize("border", [1, 2])
+def test_a_slow_call_leaves_a_silent_border_after_the_ways_have_changed(lab, border, report):
+    """The change retires the call's connection, so the later news of the borders does not reach it."""
+    application = int(subprocess.check_output(["pgrep", "-P", str(lab.west.processes["run-west-n3"].pid)]))
+    lab.in_east.reaches(shared("west"), "west")
+    with futures.ThreadPoolExecutor() as pool:
+        os.kill(application, signal.SIGSTOP)
+        try:
+            call = pool.submit(lab.in_east.place, shared("west"))
+            lab.west.kill("n1")
+            lab.west.restart("n1")
+            settle(lab)
+            time.sleep(1.3)
+            lab.east.network.cut_addresses.add(border)
+        finally:
+            os.kill(application, signal.SIGCONT)
+        took = seconds(call.result)
+    lab.east.network.cut_addresses.clear()
+    settle(lab)
+    assert call.result() == "west"
+    report(f"a slow GET is answered after n{border} has lost its line", took, 4)
 
 
 @pytest.mark.parametrize("change", ["stopped", "reloaded"])

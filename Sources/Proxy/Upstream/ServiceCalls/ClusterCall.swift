@@ -239,9 +239,11 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     let timeout = key.connectTimeout(policy.connectTimeout, endpoint)
     do throws(ProxyError.ConnectFailure) {
       if http2 {
-        upstream = try worker.connector.openHTTP2Upstream(
+        let place = try worker.connector.openHTTP2Upstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state, within: timeout,
           for: self)
+        upstream = place
+        if let place, place.isReady { return upstreamConnected(place) }
       } else {
         let connection = try worker.connector.openUpstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state)
