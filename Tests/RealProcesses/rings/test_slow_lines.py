@@ -71,8 +71,11 @@ def direct(namespace, address):
     return Way(connect, "direct")
 
 
-def beside_a_download(bulk, *ways):
-    """For each way the median time of a small call, and the most bytes of the download that came while one was under way."""
+def beside_a_download(bulk, *ways, timed=False):
+    """For each way the median time of a small call, and the median bytes of the download that came while one was under way.
+
+    With `timed`, the calls go on for half a minute. In its first ten seconds, BBR keeps a quarter to a half of the queue by chance.
+    """
     received, is_over = [0], threading.Event()
 
     def download():
@@ -90,7 +93,10 @@ def beside_a_download(bulk, *ways):
             eventually(lambda: received[0] > 3 * SLOW or running.done(), "the download is under way", 120)
             results = []
             for way, connection in zip(ways, connections):
-                calls = [(received[0], way.seconds(connection), received[0], time.sleep(0.07)) for _ in range(25)]
+                calls, end = [], time.monotonic() + 30 * timed
+                while len(calls) < 25 or time.monotonic() < end:
+                    calls.append((received[0], way.seconds(connection), received[0]))
+                    time.sleep(0.07)
                 results.append((statistics.median(call[1] for call in calls), statistics.median(call[2] - call[0] for call in calls)))
         finally:
             is_over.set()
@@ -108,8 +114,9 @@ def test_small_calls_overtake_a_download_between_sites(lab, timed):
     plain, files = direct(lab.west.host("n2"), lab.east.network.public(2)), Way(lab.client.connect, shared("files"))
     lab.west.network.rate = SLOW
     try:
-        [(seconds, _)] = beside_a_download(plain, plain)
-        judge(timed, "the same and another service at 2 Mbit/s", seconds, beside_a_download(files, files, Way(lab.client.connect, shared("notes"))))
+        [(seconds, _)] = beside_a_download(plain, plain, timed=timed)
+        results = beside_a_download(files, files, Way(lab.client.connect, shared("notes")), timed=timed)
+        judge(timed, "the same and another service at 2 Mbit/s", seconds, results)
     finally:
         lab.west.network.rate = None
 
@@ -119,8 +126,8 @@ def test_small_calls_overtake_a_download_between_two_nodes(lab, timed):
     plain, files = direct(lab.east.host("n1"), lab.east.addresses["n2"]), Way(lab.east.client("n1").connect, "files")
     shell("east", f"tc qdisc add dev h1 root tbf rate {SLOW}bps burst 4000 latency 100ms")
     try:
-        [(seconds, _)] = beside_a_download(plain, plain)
-        judge(timed, "within a site at 2 Mbit/s", seconds, beside_a_download(files, files))
+        [(seconds, _)] = beside_a_download(plain, plain, timed=timed)
+        judge(timed, "within a site at 2 Mbit/s", seconds, beside_a_download(files, files, timed=timed))
     finally:
         shell("east", "tc qdisc del dev h1 root")
 
