@@ -11,7 +11,7 @@ open class ProcessCluster {
   public private(set) var processes: [String: RunningProcess] = [:]
   private let program: String
   private let network: String
-  private let lifeline: Int32
+  private var lifeline: Int32?
   /// Directories of nodes that do not live in the cluster's own.
   private var homes: [String: String] = [:]
   private var commands = 0
@@ -61,7 +61,7 @@ open class ProcessCluster {
   public func end() {
     for process in processes.values { process.kill() }
     processes = [:]
-    close(lifeline)
+    if let writer = lifeline.take() { close(writer) }
   }
 
   /// Leaves the directory where it is when the cluster ends.

@@ -14,11 +14,7 @@ public final class RawClient {
         connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
       }
     }
-    guard result == 0 else {
-      let code = errno
-      close(descriptor)
-      throw Unexpected("\(address):\(port): \(String(cString: strerror(code)))")
-    }
+    guard result == 0 else { throw Unexpected("\(address):\(port): \(String(cString: strerror(errno)))") }
   }
 
   /// A Unix socket.
@@ -33,13 +29,10 @@ public final class RawClient {
         connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
       }
     }
-    guard result == 0 else {
-      let code = errno
-      close(descriptor)
-      throw Unexpected("\(path): \(String(cString: strerror(code)))")
-    }
+    guard result == 0 else { throw Unexpected("\(path): \(String(cString: strerror(errno)))") }
   }
 
+  /// Runs after a failed connect, too.
   deinit { close(descriptor) }
 
   /// Sends what the peer takes; a peer that closes is no error here.
