@@ -141,16 +141,26 @@ struct NodeMembership {
     // Before it loses its name, so that it takes no other; and again afterwards, for those that it makes meanwhile.
     let tokens = try await JoinTokens(node: node).revokeTokens(knownTo: name)
     _ = await renewal(within: AdminLimits.renewalBeforeEviction)
-    // Forgetting it frees its name, and it may be quick to take that again before it is denied.
+    var revoked: String
+    // A proposal of its own may be on its way, and bring its CA back after it was denied.
     repeat {
-      try await log.commit(.forgetNode(name))
-      try await log.commit(.setPosture(name, .gone))
+      try await forgetAndDeny(name)
+      revoked = try await revokeKnowledge(of: name, tokens: tokens)
+      try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     } while cluster.view.control.trust.nodes.contains(name)
-    let revoked = try await revokeKnowledge(of: name, tokens: tokens)
-    try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     return [
       "message": "\(name) is shut out: nodes and workloads refuse it, and it comes back with a new token only\n\(revoked)"
     ]
+  }
+
+  private func forgetAndDeny(_ name: NodeName) async throws {
+    // Forgetting it frees its name, and it may be quick to take that again before it is denied.
+    repeat {
+      let progress = ShutOutProgress(of: name, from: cluster.view.control)
+      try await log.commit(.forgetNode(name))
+      try await log.commit(.setPosture(name, .gone))
+      try await log.eventually("this node to forget \(name)") { progress.isApplied(in: $0.control) }
+    } while cluster.view.control.trust.nodes.contains(name)
   }
 
   /// A control node knows the keys of all tokens, of gossip and of the Secrets, and the join secret. Returns what to tell the operator.
