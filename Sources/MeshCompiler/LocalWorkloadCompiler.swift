@@ -15,12 +15,14 @@ struct LocalWorkloadCompiler {
   func compile(_ local: [LocalClient]) -> ([LocalWorkload], inbound: [Cluster], findings: [Finding]) {
     var clusters: [Cluster] = []
     var listeners = WorkloadListeners(settings: settings)
+    let promoted = promotedExports
     let own: [LocalWorkload] = local.compactMap { item in
       guard let index = workloads.local[item.key] else { return nil }
       let entry = workloads.entries[index]
       var record = entry.record
       if record.isNodeGateway { record.ports = [] }
       var candidates = catalog.services(of: record)
+      candidates += promoted.filter { !candidates.contains($0) && isFormerVersion(record, of: catalog.entries[$0]) }
       // The first service of a port stands for it, which is neither for a name that spans sites nor for one that a check grants.
       let further = Set(record.serviceNames.dropFirst())
       func isSecondary(_ index: Int) -> Bool {
@@ -70,6 +72,17 @@ struct LocalWorkloadCompiler {
       return workload
     }
     return (own, clusters, listeners.findings)
+  }
+
+  /// Their old version stays behind them for the calls that other sites have under way, and send until they hear of the promotion.
+  private var promotedExports: [Int] {
+    exported.compactMap { catalog.index(of: $0.id(in: settings.domain)) }
+      .filter { catalog.entries[$0].release?.former.isEmpty == false }.sorted()
+  }
+
+  private func isFormerVersion(_ record: WorkloadRecord, of entry: ServiceCatalog.Entry) -> Bool {
+    guard let former = entry.release?.former, entry.service.namespace == record.namespace else { return false }
+    return record.isSelected(by: former, isNamed: record.service == entry.service.name)
   }
 
   private func isExported(_ service: Int) -> Bool {

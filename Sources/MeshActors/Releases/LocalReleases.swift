@@ -54,7 +54,8 @@ public final class LocalReleases: Sendable {
       return now.compactMapValues { one in
         let sides = one.record.sides
         let split = one.ledger.hasStopped ? nil : one.split
-        return sides.primary.isEmpty ? nil : ServiceRelease(primary: sides.primary, candidate: sides.candidate, split: split)
+        return sides.primary.isEmpty
+          ? nil : ServiceRelease(primary: sides.primary, candidate: sides.candidate, split: split, former: sides.former)
       }
     }
   }

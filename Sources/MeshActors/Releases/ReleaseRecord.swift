@@ -65,7 +65,8 @@ public struct ReleaseRecord: Sendable {
   }
 
   package var sides: ServiceRelease {
-    ServiceRelease(primary: release.primary, candidate: release.phase == .succeeded ? [:] : release.candidate)
+    guard release.phase == .succeeded else { return ServiceRelease(primary: release.primary, candidate: release.candidate) }
+    return ServiceRelease(primary: release.primary, candidate: [:], former: release.baseline)
   }
 }
 

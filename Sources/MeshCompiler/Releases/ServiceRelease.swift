@@ -8,9 +8,13 @@ public struct ServiceRelease: Sendable {
   public let candidate: [String: String]
   /// nil while the candidate gets no requests.
   public let split: ReleaseSplit?
+  /// After a promotion, the version before it. Otherwise empty.
+  public let former: [String: String]
 
-  public init(primary: [String: String], candidate: [String: String], split: ReleaseSplit? = nil) {
-    (self.primary, self.candidate, self.split) = (primary, candidate, split)
+  public init(
+    primary: [String: String], candidate: [String: String], split: ReleaseSplit? = nil, former: [String: String] = [:]
+  ) {
+    (self.primary, self.candidate, self.split, self.former) = (primary, candidate, split, former)
   }
 
   /// A workload that both selectors select belongs to the one with more labels.
@@ -35,7 +39,7 @@ public struct ServiceRelease: Sendable {
 
 extension ServiceRelease: Equatable {
   public static func == (a: ServiceRelease, b: ServiceRelease) -> Bool {
-    a.primary == b.primary && a.candidate == b.candidate && a.split === b.split
+    a.primary == b.primary && a.candidate == b.candidate && a.split === b.split && a.former == b.former
   }
 }
 
