@@ -50,7 +50,10 @@ final class BorderDriver: TurnHandler {
     let old: BorderPlan = plan
     plan = new
     if new.identity.chain != old.identity.chain { tls = (try? Contexts(new)) ?? tls }
-    if new.nodes != old.nodes { nodes.close(of: Set(old.nodes.keys).subtracting(new.nodes.keys)) }
+    if new.nodes != old.nodes || new.deadNodes != old.deadNodes {
+      nodes.close(of: old.deadNodes.union(old.nodes.keys).subtracting(new.deadNodes).subtracting(new.nodes.keys))
+      nodes.wait(for: new.deadNodes, at: loop.now)
+    }
     // Another key is another pairing, also under the same name.
     for (name, site) in sites where new.peers[name] == nil || new.peers[name]?.key != site.peer.key { remove(name) }
     for (name, peer) in new.peers {

@@ -23,6 +23,8 @@ public struct BorderPlan: Sendable {
   public let trust: TrustBundle
   /// The mesh ports of the members that are not known to be dead.
   public var nodes: [NodeName: SocketAddress] = [:]
+  /// The other members. They may only have paused.
+  public var deadNodes: Set<NodeName> = []
 
   public var isBorder: Bool = false
   /// The node is out of service: its links stay, as a last resort.

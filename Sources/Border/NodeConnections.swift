@@ -10,6 +10,7 @@ final class NodeConnections {
   private var wires: [ObjectIdentifier: (wire: Wire, node: NodeName)] = [:]
   private var lanes: [Lane] = []
   private var toBorders: [NodeName: [Lane]] = [:]
+  private var deadSince: [NodeName: Instant] = [:]
   private var sweepAt: Instant = .zero
 
   func tick(at now: Instant) {
@@ -19,12 +20,24 @@ final class NodeConnections {
     lanes.removeAll(where: \.wire.isClosed)
     toBorders = toBorders.mapValues { $0.filter { !$0.wire.isClosed } }
     for lane in lanes { lane.tick() }
+    // The kernel of a node that stands still would keep its connections open.
+    close(of: Set(deadSince.filter { now - $0.value > SilentLine.pauseMax }.keys))
   }
 
-  /// The kernel of a node that stands still would keep its connections open.
   func close(of gone: Set<NodeName>) {
     guard !gone.isEmpty else { return }
     for (wire, node) in wires.values where gone.contains(node) { wire.close("the node is gone") }
+  }
+
+  /// Gossip takes a pause of two seconds for a death. So open streams wait for these nodes, as TCP would.
+  func wait(for dead: Set<NodeName>, at now: Instant) {
+    let new: Set<NodeName> = dead.subtracting(deadSince.keys)
+    deadSince = Dictionary(uniqueKeysWithValues: dead.map { ($0, deadSince[$0] ?? now) })
+    guard !new.isEmpty else { return }
+    for (wire, node) in wires.values where new.contains(node) {
+      if wire.isOpen { wire.outlastPause() } else { wire.close("the node is gone") }
+    }
+    for lane in lanes where wires[ObjectIdentifier(lane.wire)].map({ new.contains($0.node) }) == true { lane.outliveLink() }
   }
 
   func drain() { for lane in lanes where lane.session.role == .server { lane.drain() } }

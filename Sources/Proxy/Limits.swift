@@ -63,9 +63,8 @@ public enum ProxyLimits {
   static let pingTimeOfNode: Duration = .seconds(3)
   /// The borders notice a silent line or node first.
   static let pingTimeOfSite: Duration = .seconds(30)
-  /// Together, the three seconds of the borders.
-  static let silenceOfRetiredSite: Duration = .seconds(1)
-  static let pingTimeOfRetiredSite: Duration = .seconds(2)
+  /// Once they have, this is left. With `silenceOfNode` it makes their three seconds.
+  static let pingTimeAfterNews: Duration = .seconds(1)
   /// A response up to this size has no reason to take longer than its head, so a release judges its whole time.
   static let shortResponseBytes: UInt64 = 64 << 10
   /// 200 Mbit/s for one stream at a round trip of 80 ms.

@@ -56,7 +56,7 @@ import Testing
     mesh.endpoints = [TestMesh.endpoint(application.port, mesh: route, workload: 1)]
     let identity = try authority.identity("client", bundle: bundle)
     func state(_ number: UInt64, _ borders: String...) -> ProxyState {
-      let paths = [west: SitePaths(number: number, borders: borders.map(TestMesh.label))]
+      let paths = [west: SitePaths(number: number, borders: borders.map(TestMesh.label), nodes: [])]
       var state = mesh.state()
       state.identities = ProxyIdentities(
         ["default/client@n1": identity],

@@ -61,7 +61,7 @@ final class Lane: WireOwner, HTTP2Events {
     wire.flush()
   }
 
-  /// Its link has ended. Streams that may carry calls wait for the line, as TCP would; the others try another way.
+  /// Its link has ended, or its node is silent. Streams that may carry calls wait for the line, as TCP would; the others try another way.
   func outliveLink() {
     for case let end as StreamEnd in session.owners where !end.hasReceived { end.giveUp() }
     guard streamCount > 0 else { return wire.close("its link has ended") }

@@ -53,6 +53,7 @@ final class Wire: EventHandler, TurnHandler {
 
   func outlastPause() { if phase != .closed { SilentLine.outlastPause(descriptor) } }
 
+  var isOpen: Bool { phase == .open }
   var isClosed: Bool { phase == .closed }
   var unwritten: Int { output.count - written }
 

@@ -29,6 +29,7 @@ struct BorderPlanner {
       identity: try TLSIdentity(chain: holdings.node.chain, key: holdings.node.key), trust: holdings.trust)
     locate(view)
     plan.nodes = nodes
+    plan.deadNodes = Set(members.lazy.filter { $0.state == .dead }.map(\.name).filter(view.isTrusted))
     guard let border else { return plan }
     let port: UInt16? = border.port ?? border.address?.port
     plan.listenAddresses = local.listenHosts.all.compactMap { host in port.flatMap { SocketAddress(endpoint: host, port: $0) } }

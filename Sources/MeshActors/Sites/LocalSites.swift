@@ -60,7 +60,9 @@ public final class LocalSites: SiteCrossing {
     let names: [(String, DNSLabel)] = siteSnapshot.sites.compactMap { name, site in site.record.trustDomain.map { ($0, name) } }
     // A border that is being reloaded is worth a try when no other is left.
     let paths: [DNSLabel: SitePaths] = siteSnapshot.sites.mapValues {
-      SitePaths(number: $0.status.paths, borders: $0.ways.isEmpty ? siteSnapshot.borders.keys.sorted() : $0.ways)
+      SitePaths(
+        number: $0.status.paths, borders: $0.ways.isEmpty ? siteSnapshot.borders.keys.sorted() : $0.ways,
+        nodes: $0.reachableNodes)
     }
     return ForeignDomains(trust: trust, siteNames: Dictionary(names) { $1 }, paths: paths, crossing: self)
   }

@@ -61,9 +61,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
-  /// Set towards another site, with `SitePaths.number` at the time of connecting.
+  /// Set towards another site, with the latest news of that site.
   let route: SiteRoute?
-  let paths: UInt64?
+  private var news: SitePaths.News?
   let addressText: String
   private(set) lazy var localAddressText: String = carrier?.localAddress?.description ?? ""
   var tls: TLSSession? { carrier?.tls }
@@ -77,7 +77,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     self.terms = terms
     self.worker = worker
     self.route = route
-    paths = route.flatMap { worker.state.foreign?.paths[$0.site]?.number }
+    news = route.flatMap { worker.state.foreign?.news(of: $0) }
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.security == .mesh
     var limits: HTTP2Limits = isMesh ? .mesh : HTTP2Limits()
@@ -141,16 +141,16 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private var requests: [HTTP2Upstream] { session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) } }
 
-  /// Somebody waits for the peer. On a retired connection to another site, only those count who could go another way.
+  /// Somebody waits for the peer. Towards another site, only those count who could go another way.
   private var isAwaited: Bool {
     guard !isUnresponsive else { return false }
-    if route != nil, isRetired { return requests.contains(where: \.canBeSentAgain) }
+    if route != nil { return requests.contains(where: \.canBeSentAgain) }
     return active > tunnels || tunnels > 0 && tunnelWroteAt >= silence.heardAt
   }
 
   /// A peer that was silent for long may be gone without a word, so a PING goes along with the request.
   @inline(__always) private func expectAnswer() {
-    if silence.needsLook(at: worker.loop.now) { setTimer(withRequest: true) }
+    if silence.needsLook(at: worker.loop.now) { look(for: .request) }
   }
 
   func streamReleased(_ request: HTTP2Upstream) {
@@ -213,12 +213,16 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   private func leavePool() {
-    guard !exchange(&isRetired, with: true) else { return }
-    worker.http2Upstreams.remove(self)
-    // Only the connections in the pool are told when the ways to their site change.
-    guard route != nil else { return }
-    silence.retire()
-    if phase == .ready { schedule(.zero) }
+    isRetired = true
+    if phase != .closed { worker.http2Upstreams.retire(self) }
+  }
+
+  /// New calls take the ways that there are now. If this one's is silent, the requests that can be sent again follow them.
+  func follow(_ latest: SitePaths.News?) {
+    guard latest != news else { return }
+    if latest?.ways != news?.ways { retire() }
+    news = latest
+    look(for: .news)
   }
 
   // MARK: Connecting
@@ -265,7 +269,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     self.carrier = carrier
     phase = .ready
     silence.hear(at: worker.loop.now)
-    setTimer(withRequest: false)
+    look(for: .timer)
     for request in exchange(&waiting, with: []) { request.observer?.upstreamConnected(request) }
     if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
   }
@@ -291,7 +295,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     if phase == .ready, let ping = silence.missed(at: now) { missed(ping) }
     guard phase == .ready else { return }
     if now >= retiresAt { retire() }
-    setTimer(withRequest: false)
+    look(for: .timer)
   }
 
   private var retiresAt: Instant {
@@ -300,16 +304,16 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     return min(idleEnd, terms.maxDuration.map { openedAt + $0 } ?? .distantFuture)
   }
 
-  /// Sends a PING if one is due.
-  private func setTimer(withRequest: Bool) {
+  /// Sends a PING if one is due, and sets the timer.
+  private func look(for cause: SilenceWatch.Cause) {
     let now = worker.loop.now
-    let (sendsPing, again) = silence.look(at: now, isAwaited: isAwaited, withRequest: withRequest)
+    let (sendsPing, again) = silence.look(at: now, for: cause, isAwaited: cause == .request || isAwaited)
     if sendsPing {
       session.ping(0)
       flush()
     }
     let next = min(now + min(again ?? terms.idleTimeout, terms.idleTimeout), retiresAt)
-    schedule(max(next - now, ProxyLimits.idleCheckMin))
+    schedule(silence.missed(at: now) == nil ? max(next - now, ProxyLimits.idleCheckMin) : .zero)
   }
 
   /// Fails what waits for the peer. Tunnels to another node stay, as plain TCP connections would. To another site, where lines pause

@@ -3,10 +3,12 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// The HTTP/2 connections of one worker that take requests. Few of them: another is made only when the peer allows no more
+/// The HTTP/2 connections of one worker. Few of them: another is made only when the peer allows no more
 /// streams on those there are, or when all of them carry bulk streams to another node.
 struct HTTP2UpstreamPool {
   private var connections: [UpstreamKey: [HTTP2UpstreamConnection]] = [:]
+  /// They take no more requests, but changes of trust and of the ways to a site still concern them.
+  private var retired: [ObjectIdentifier: HTTP2UpstreamConnection] = [:]
 
   /// A connection that takes a request, or will when it is there. One that is busy is better than one that is not there yet.
   func connection(for key: UpstreamKey, at now: Instant) -> HTTP2UpstreamConnection? {
@@ -29,16 +31,22 @@ struct HTTP2UpstreamPool {
 
   mutating func add(_ connection: HTTP2UpstreamConnection) { connections[connection.key, default: []].append(connection) }
 
+  mutating func retire(_ connection: HTTP2UpstreamConnection) {
+    remove(connection)
+    retired[ObjectIdentifier(connection)] = connection
+  }
+
   mutating func remove(_ connection: HTTP2UpstreamConnection) {
+    retired[ObjectIdentifier(connection)] = nil
     guard let index = connections[connection.key]?.firstIndex(where: { $0 === connection }) else { return }
     connections[connection.key]?.remove(at: index)
     if connections[connection.key]?.isEmpty == true { connections[connection.key] = nil }
   }
 
-  var all: [HTTP2UpstreamConnection] { connections.values.flatMap { $0 } }
+  var all: [HTTP2UpstreamConnection] { connections.values.flatMap { $0 } + retired.values }
 
   mutating func removeAll() -> [HTTP2UpstreamConnection] {
-    defer { connections = [:] }
+    defer { (connections, retired) = ([:], [:]) }
     return all
   }
 }

@@ -7,10 +7,16 @@ struct SilenceWatch: Sendable {
     /// It may take frequent pings for an attack (gRPC, `too_many_pings`), so it gets one only with a request.
     case application
     case node
-    /// A node of another site. The borders notice first that the line is silent.
+    /// A node of another site. One connection cannot tell a short pause from a failure, so the borders' news decides.
     case site
-    /// The same, on a connection that hears no news from the borders any more. It applies their rule itself.
-    case retiredSite
+  }
+
+  /// Why the owner looks.
+  enum Cause: Sendable {
+    case timer
+    case request
+    /// The borders say that the ways to the peer's site have changed, or that the peer is gone.
+    case news
   }
 
   struct Ping: Sendable {
@@ -21,40 +27,29 @@ struct SilenceWatch: Sendable {
   }
 
   private(set) var heardAt: Instant
-  private var peer: Peer
+  private let peer: Peer
   /// What holds for this kind of peer, and what the operator has written.
-  private var usual: HTTP2KeepAlive
+  private let usual: HTTP2KeepAlive
   private let keepAlive: HTTP2KeepAlive?
   private var ping: Ping?
   /// The owner's timer comes back before the next PING can be due.
   private var isWatching: Bool = false
 
   init(of peer: Peer, keepAlive: HTTP2KeepAlive?, at now: Instant) {
-    (self.peer, self.keepAlive, heardAt, usual) = (peer, keepAlive, now, Self.rule(for: peer))
-  }
-
-  private static func rule(for peer: Peer) -> HTTP2KeepAlive {
-    switch peer {
-    case .application: HTTP2KeepAlive(interval: ProxyLimits.silenceBeforePing, timeout: ProxyLimits.pingTime)
-    case .node: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfNode)
-    case .site: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfSite)
-    case .retiredSite: HTTP2KeepAlive(interval: ProxyLimits.silenceOfRetiredSite, timeout: ProxyLimits.pingTimeOfRetiredSite)
-    }
+    (self.peer, self.keepAlive, heardAt) = (peer, keepAlive, now)
+    usual =
+      switch peer {
+      case .application: HTTP2KeepAlive(interval: ProxyLimits.silenceBeforePing, timeout: ProxyLimits.pingTime)
+      case .node: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfNode)
+      case .site: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfSite)
+      }
   }
 
   @inline(__always) mutating func hear(at now: Instant) { (heardAt, ping) = (now, nil) }
 
-  /// A connection to another site takes no more requests. The owner has to `look` next.
-  mutating func retire() {
-    (peer, usual) = (.retiredSite, Self.rule(for: .retiredSite))
-    guard let sentAt = ping?.sentAt else { return }
-    ping = Ping(sentAt: sentAt, deadline: deadline(ofPingAt: sentAt), isKeepAlive: false)
-  }
-
-  /// Whether something new that waits for the peer makes it necessary to `look` now.
+  /// Whether a new request makes it necessary to `look` now.
   @inline(__always) func needsLook(at now: Instant) -> Bool {
-    guard ping == nil, peer != .retiredSite else { return false }
-    return now - heardAt > usual.interval || !isWatching && peer != .application && keepAlive == nil
+    ping == nil && (now - heardAt > usual.interval || !isWatching && peer != .application && keepAlive == nil)
   }
 
   /// The PING that has had no answer in time.
@@ -65,27 +60,22 @@ struct SilenceWatch: Sendable {
 
   /// Returns whether to send a PING now, and after what time to look again.
   ///
-  /// - Parameters:
-  ///   - isAwaited: somebody waits for the peer.
-  ///   - withRequest: a request goes out now.
-  mutating func look(at now: Instant, isAwaited: Bool, withRequest: Bool) -> (sendsPing: Bool, again: Duration?) {
-    let isUsual = isAwaited && (peer == .retiredSite || peer != .application && keepAlive == nil)
-    let rule = isUsual ? usual : keepAlive
+  /// - Parameter isAwaited: somebody waits for the peer.
+  mutating func look(at now: Instant, for cause: Cause, isAwaited: Bool) -> (sendsPing: Bool, again: Duration?) {
+    let isUsual = isAwaited && peer != .application && keepAlive == nil
     let (silence, wasAsking) = (now - heardAt, ping != nil)
-    if !wasAsking, isUsual || withRequest, silence >= usual.interval {
-      ping = Ping(sentAt: now, deadline: deadline(ofPingAt: now), isKeepAlive: false)
-    } else if !wasAsking, !isUsual, let keepAlive, silence >= keepAlive.interval {
+    if cause == .news, isAwaited {
+      let sentAt = ping?.sentAt ?? now
+      let deadline = max(heardAt + usual.interval, sentAt) + ProxyLimits.pingTimeAfterNews
+      ping = Ping(sentAt: sentAt, deadline: deadline, isKeepAlive: false)
+    } else if !wasAsking, isUsual || cause == .request, silence >= usual.interval {
+      ping = Ping(sentAt: now, deadline: now + usual.timeout, isKeepAlive: false)
+    } else if !wasAsking, let keepAlive, silence >= keepAlive.interval {
       ping = Ping(sentAt: now, deadline: now + keepAlive.timeout, isKeepAlive: true)
     }
     isWatching = isUsual && ping == nil
-    guard let ping else { return (false, rule.map { $0.interval - silence }) }
-    // No new request will have a retired connection looked at, once the answer has come.
-    return (!wasAsking, peer == .retiredSite ? min(ping.deadline - now, usual.interval) : ping.deadline - now)
-  }
-
-  private func deadline(ofPingAt sentAt: Instant) -> Instant {
-    guard peer == .retiredSite else { return sentAt + usual.timeout }
-    // The silence before a late PING counts, too.
-    return max(heardAt + usual.interval + usual.timeout, sentAt + usual.interval)
+    guard let ping else { return (false, (isUsual ? usual : keepAlive).map { $0.interval - silence }) }
+    // The answer may come long before the deadline, and news must find the next PING under way.
+    return (!wasAsking, peer == .site && isUsual ? min(ping.deadline - now, usual.interval) : ping.deadline - now)
   }
 }

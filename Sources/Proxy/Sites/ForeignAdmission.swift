@@ -27,11 +27,11 @@ enum ForeignAdmission {
 
   /// Passes over a connection in its handshake, which asks again at the end of that.
   static func recheck(_ connection: HTTP2UpstreamConnection, in state: ServingState) {
-    guard let site = connection.route?.site, let session = connection.tls else { return }
+    guard let route = connection.route, let session = connection.tls else { return }
     if state.foreign?.admit(session) != true {
       connection.shutDown()
-    } else if state.foreign?.paths[site]?.number != connection.paths {
-      connection.retire()
+    } else {
+      connection.follow(state.foreign?.news(of: route))
     }
   }
 }

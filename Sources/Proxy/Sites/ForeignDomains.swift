@@ -14,12 +14,22 @@ public protocol SiteCrossing: Sendable {
 
 /// The ways to another site. A connection is made by the borders and judged by the number, so both come from one snapshot.
 public struct SitePaths: Sendable {
+  /// What concerns the connections to one node of that site.
+  struct News: Equatable {
+    let ways: UInt64
+    let isNodeReachable: Bool
+  }
+
   /// Changes when a way comes or goes.
   let number: UInt64
   /// Those of this site, in the order in which to try them.
   let borders: [NodeName]
+  /// The nodes of that site that its borders reach.
+  let nodes: Set<NodeName>
 
-  public init(number: UInt64, borders: [NodeName]) { (self.number, self.borders) = (number, borders) }
+  public init(number: UInt64, borders: [NodeName], nodes: Set<NodeName>) {
+    (self.number, self.borders, self.nodes) = (number, borders, nodes)
+  }
 }
 
 /// The other sites and trust domains that a state knows.
@@ -53,6 +63,10 @@ public final class ForeignDomains: Sendable {
   func admit(_ session: TLSSession) -> Bool {
     guard case .member(let identity) = session.verification, let bundle = trust[identity.trustDomain] else { return false }
     return session.peerChain.first.flatMap { bundle.nodes?.admit($0) } ?? true
+  }
+
+  func news(of route: SiteRoute) -> SitePaths.News? {
+    paths[route.site].map { SitePaths.News(ways: $0.number, isNodeReachable: $0.nodes.contains(route.node)) }
   }
 
   /// A socket whose other end is the mesh port of the route's node.

@@ -35,6 +35,8 @@ public struct SiteView: Sendable, Equatable {
   public let idleBorders: [NodeName: String]
   /// In the order of their ids.
   public let services: [ExportedService]
+  /// Its nodes that have exported workloads, and that its borders reach.
+  public let reachableNodes: Set<NodeName>
 
   /// Round trips that differ by less mostly count as equally near.
   private static let distanceMilliseconds: Int = 10
@@ -59,6 +61,7 @@ public struct SiteView: Sendable, Equatable {
       found = (latest?.services ?? [:]).merging((old?.services ?? []).map { ($0.id, $0) }) { $1 }
     }
     services = found.sorted { $0.key < $1.key }.map(\.value)
+    reachableNodes = Set(services.lazy.flatMap(\.workloads).filter { $0.health != .unreachable }.map(\.node))
   }
 
   public func state(atMilliseconds now: UInt64) -> State {

@@ -98,10 +98,10 @@ class SiteMesh(ReloadableMesh):
         self.spawn(node, [*self.prefix("n1"), self.program, "start", "--config", self.cluster_file, "--node", node, "--token", token, *self.start_options])
         eventually(lambda: self.is_ready(node), f"{node} is ready", 120)
 
-    def serve(self, service, node="n1"):
+    def serve(self, service, node="n1", options=()):
         port = PORTS[service]
         process = self.run(service, f"http={port}", [sys.executable, APPLICATION, f"{self.name}/{node}", str(port)], node,
-                           ["--service-port", "80", "--port", f"tcp={port + 1}", "--service-account", service])
+                           ["--service-port", "80", "--port", f"tcp={port + 1}", "--service-account", service, *options])
         eventually(lambda: all(any((item.get("service"), item["node"], item["health"]) == (service, node, "healthy")
                                    for item in self.json("workloads", node=asked)) for asked in self.addresses), f"{service} runs", 60)
         return process

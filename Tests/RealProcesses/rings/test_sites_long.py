@@ -117,7 +117,7 @@ def test_one_of_two_borders_fails(lab, fault, report):
 
 @pytest.mark.parametrize("border", [1, 2])
 def test_a_slow_call_leaves_a_silent_border_after_the_ways_have_changed(lab, border, report):
-    """The change retires the call's connection, so the later news of the borders does not reach it."""
+    """The change retires the call's connection, and the later news of the borders has to reach it all the same."""
     application = int(subprocess.check_output(["pgrep", "-P", str(lab.west.processes["run-west-n3"].pid)]))
     lab.in_east.reaches(shared("west"), "west")
     with futures.ThreadPoolExecutor() as pool:

@@ -1,4 +1,4 @@
-"""Small calls beside a download on a slow line, open streams through a silent minute, and the names of one site's part of a service.
+"""Small calls beside a download on a slow line, open streams through pauses and promotions, and the names of one site's part of a service.
 
 Only --timed judges the figures. Without it, a case asks only that small calls overtake what the buffers could hold.
 """
@@ -6,6 +6,7 @@ Only --timed judges the figures. Without it, a case asks only that small calls o
 import contextlib
 import http.client
 import json
+import signal
 import socket
 import statistics
 import subprocess
@@ -17,7 +18,7 @@ import needs
 import pytest
 from mesh import eventually
 from objects import document
-from site_lab import PORTS, export, laboratory, shared
+from site_lab import PORTS, Load, await_end, export, laboratory, shared
 from site_network import inside, shell
 
 SLOW = 250_000
@@ -191,6 +192,43 @@ def test_open_streams_outlast_a_silent_minute(lab):
         # On a slow machine it may have begun after the site was known to be silent.
         assert posted.result() == (200, b"once") or posted.result() == (503, b"no healthy upstream")
     lab.client.reaches(shared("files"), "east")
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+@pytest.mark.parametrize("name", ["east", "west"])
+def test_open_streams_outlast_a_node_that_is_taken_for_dead(lab, name, node):
+    site, other = getattr(lab, name), "n2" if node == "n1" else "n1"
+
+    def is_missed():
+        return {member["name"]: member["state"] for member in site.json("members", node=other)}[node] == "dead"
+
+    with lab.client.tunnel(shared("files")) as stream:
+        site.processes[node].send_signal(signal.SIGSTOP)
+        try:
+            eventually(is_missed, f"{other} misses {node}", 60)
+            stream.sendall(b"?")
+        finally:
+            site.processes[node].send_signal(signal.SIGCONT)
+        assert stream.recv(1) == b"?"
+    lab.west.await_import(lab.east, "files", 1)
+    lab.client.reaches(shared("files"), "east")
+
+
+def test_a_promotion_cuts_no_call_of_another_site(lab):
+    east = lab.east
+    east.serve("shop", "n2", ("--version", "v1"))
+    east.apply(export("shop"))
+    lab.client.reaches(shared("shop"), "east")
+    east.command("rollout", "start", "shop", "--to", "v2")
+    stream = lab.client.tunnel(shared("shop"))
+    with Load(lab.client, shared("shop"), 50, b"once"):
+        east.serve("shop", "n1", ("--version", "v2"))
+        east.command("rollout", "promote", "shop")
+        eventually(lambda: b'"east/n1"' in lab.client.call(shared("shop"))[1], "west calls the new version", 60)
+    stream.sendall(b"?")
+    assert stream.recv(1) == b"?"
+    east.command("delete", "serviceexport", "shop")
+    await_end(stream)
 
 
 def test_a_restored_site_keeps_its_name(lab):
