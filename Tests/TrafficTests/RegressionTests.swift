@@ -1,6 +1,7 @@
-import Inspection
 import Primitives
 import Testing
+
+@testable import Inspection
 
 /// Whole releases with drawn requests: their classes of status and their speed.
 @Suite struct RegressionTests {
@@ -89,5 +90,19 @@ import Testing
         all.allSatisfy { $0.phase != .succeeded } && all.count { $0.message.contains(words) } >= 8, "\(all.map(\.message))")
       #expect(try Release(decoding: all[0].encoded) == all[0])
     }
+  }
+
+  @Test func `the verdict names the status that took the place of 2xx`() {
+    var random = SeededGenerator(seed: 3)
+    let named = (0..<200).compactMap { _ in
+      var judges = RegressionJudges()
+      for _ in 0..<20 where judges.objection?.takesBack != true {
+        var (new, old) = (AnswerCounts(), AnswerCounts())
+        (new.rejections, old.successes) = (.random(in: 0...12, using: &random), .random(in: 0...30, using: &random))
+        judges.observe(candidate: new, baseline: old)
+      }
+      return judges.objection?.regression
+    }
+    #expect(named.count { $0 == .rejections } == 200)
   }
 }

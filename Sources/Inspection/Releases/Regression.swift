@@ -98,7 +98,10 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
   var objection: (regression: Regression, takesBack: Bool)? {
     let doubted = zip(Regression.allCases, judges.map(\.doubt)).filter { $1 >= Judge.stepDoubtMax }
     let clear = doubted.first { $1 >= Judge.takeBackDoubt && $0.isClear(candidate, beside: baseline) }
-    return (clear ?? doubted.first).map { ($0.0, clear != nil) }
+    guard let found = clear?.0 else { return doubted.first.map { ($0.0, false) } }
+    // Which test ends first is chance, and what came instead of the 2xx says more than their loss.
+    let instead = [Regression.rejections, .redirects].first { $0.isClear(candidate, beside: baseline) }
+    return (found == .lostSuccesses ? instead ?? found : found, true)
   }
 
   func encode(to writer: inout ByteWriter) {
