@@ -108,9 +108,7 @@ extension Exchange {
     attempt.isMesh = key.security == .mesh
     if http2 {
       guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
-      attempt.upstream = place
-      // Otherwise it tells once it is connected.
-      if place.isReady { send(on: place) }
+      begin(on: place)
       return true
     }
     guard key.allowsReuse, !retries.mustOpenNew,
@@ -119,6 +117,12 @@ extension Exchange {
     attempt.upstream = idle
     send(on: idle)
     return true
+  }
+
+  /// A place that is not ready tells once it is connected.
+  private func begin(on place: HTTP2Upstream) {
+    attempt.upstream = place
+    if place.isReady { send(on: place) }
   }
 
   private func connectAnew(
@@ -180,8 +184,7 @@ extension Exchange {
         let place = try worker.connector.openHTTP2Upstream(
           key, to: address, security, policy, load, limits, state, within: timeout, preface: attempt.preface, from: network,
           for: self)
-        attempt.upstream = place
-        if let place, place.isReady { return send(on: place) }
+        if let place { return begin(on: place) }
       } else {
         let connection = try worker.connector.openUpstream(
           key, to: address, security, policy, load, limits, state, preface: attempt.preface, from: network)

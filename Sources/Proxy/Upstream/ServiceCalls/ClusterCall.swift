@@ -211,16 +211,18 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     if key.security != .mesh, inboundAdmission == nil { CallDepth.remove(from: &head) }
     // gRPC is HTTP/2, whatever the port is said to speak; a copy goes as its request would.
     let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (target.protocol == .auto || !terms.isMirror)
-    if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) {
-      upstream = place
-      if place.isReady { upstreamConnected(place) }
-      return
-    }
+    if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) { return begin(on: place) }
     if !speaksHTTP2, let idle = worker.upstreams.take(key, now: worker.loop.now, mustBeFresh: true) {
       upstream = idle
       return upstreamConnected(idle)
     }
     open(key, address, target.connectionPool, http2: speaksHTTP2)
+  }
+
+  /// A place that is not ready tells once it is connected.
+  private func begin(on place: HTTP2Upstream) {
+    upstream = place
+    if place.isReady { upstreamConnected(place) }
   }
 
   /// Which workload calls, and which service.
@@ -242,8 +244,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
         let place = try worker.connector.openHTTP2Upstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state, within: timeout,
           for: self)
-        upstream = place
-        if let place, place.isReady { return upstreamConnected(place) }
+        if let place { return begin(on: place) }
       } else {
         let connection = try worker.connector.openUpstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state)
