@@ -34,9 +34,7 @@ final class NodeConnections {
     let new: Set<NodeName> = dead.subtracting(deadSince.keys)
     deadSince = Dictionary(uniqueKeysWithValues: dead.map { ($0, deadSince[$0] ?? now) })
     guard !new.isEmpty else { return }
-    for (wire, node) in wires.values where new.contains(node) {
-      if wire.isOpen { wire.outlastPause() } else { wire.close("the node is gone") }
-    }
+    for (wire, node) in wires.values where new.contains(node) && !wire.isOpen { wire.close("the node is gone") }
     for lane in lanes where wires[ObjectIdentifier(lane.wire)].map({ new.contains($0.node) }) == true { lane.outliveLink() }
   }
 

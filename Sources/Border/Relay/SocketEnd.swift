@@ -32,7 +32,11 @@ final class SocketEnd: RelayEnd, WireOwner {
     wire.close("aborted")
   }
 
-  func wireOpened() { answer.take()?(true) }
+  func wireOpened() {
+    // From now on it may carry calls, which cannot take another way.
+    wire.outlastPause()
+    answer.take()?(true)
+  }
 
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) { if peer?.send(bytes) == false { wire.isPaused = true } }
 

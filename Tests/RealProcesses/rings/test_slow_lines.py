@@ -6,6 +6,7 @@ Only --timed judges the figures. Without it, a case asks only that small calls o
 import contextlib
 import http.client
 import json
+import select
 import signal
 import socket
 import statistics
@@ -191,6 +192,25 @@ def test_open_streams_outlast_a_silent_minute(lab):
         assert (busy.recv(1), idle.recv(1)) == (b"?", b"!")
         # On a slow machine it may have begun after the site was known to be silent.
         assert posted.result() == (200, b"once") or posted.result() == (503, b"no healthy upstream")
+    lab.client.reaches(shared("files"), "east")
+
+
+def test_open_streams_outlast_a_silent_mesh_port_of_a_node_that_gossips(lab):
+    needs.programs("nft")
+
+    def nft(words):
+        with inside(lab.east.host("n2")):
+            subprocess.run(["nft", words], check=True)
+
+    with lab.client.tunnel(shared("files")) as stream:
+        nft("add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 15008 drop")
+        try:
+            stream.sendall(b"?")
+            # Twice the time after which a border gives up a connection that is not open yet.
+            assert select.select([stream], [], [], 6)[0] == [], "the stream has ended"
+        finally:
+            nft("delete table inet wall")
+        assert stream.recv(1) == b"?"
     lab.client.reaches(shared("files"), "east")
 
 
