@@ -23,6 +23,7 @@ struct TestMesh {
   var fallback = RouteTable.Fallback.notFound
   /// What the Service says that its port speaks.
   var portProtocol = PortProtocol.http
+  var endpointWait: Duration?
   /// Names of further services, whose workloads are those of the first one.
   var otherServices: [String] = []
   var gatewayClientCertificate: ForwardedClientCertificate?
@@ -106,9 +107,11 @@ struct TestMesh {
     return MeshSnapshot(
       revision: revision, registryVersion: 1, settings: settings,
       services: (["reviews"] + otherServices).map { name in
-        Service(
+        var service = Service(
           host: "\(name).default.svc.cluster.local", name: name, namespace: "default", origin: .kubernetesService,
           ports: [Service.Port(number: 80, name: "http", protocol: portProtocol)])
+        service.endpointWait = endpointWait
+        return service
       }, clusters: clusters ?? [cluster()], workloads: workloads, outbound: [table()], localWorkloads: locals ?? [client],
       gateways: gateway.map { [$0] } ?? gateways, tcp: tcp, inbound: inbound,
       sharing: otherServices.isEmpty ? [] : Set(0...otherServices.count))

@@ -1,5 +1,6 @@
 import Primitives
 import SnapshotModel
+import Traffic
 
 extension Exchange {
   /// False where the request has to fail now.
@@ -15,5 +16,12 @@ extension Exchange {
     phase = .deciding
     pause(wait.pause, then: .endpoint)
     return true
+  }
+
+  func endWaitForEndpoint() {
+    routing.clusterState?.load.endPending()
+    // The balancer that it has hears of no endpoint once the worker has made another for the cluster.
+    if let latest = routing.cluster.flatMap({ worker.clusterState($0, of: state) }) { routing.clusterState = latest }
+    beginAttempt()
   }
 }

@@ -178,9 +178,7 @@ extension Exchange: TimerHandler {
       case .none: break
       case .fault: afterDelay()
       case .retry: beginAttempt()
-      case .endpoint:
-        routing.clusterState?.load.endPending()
-        beginAttempt()
+      case .endpoint: endWaitForEndpoint()
       }
     case timers.total:
       timers.total = .none

@@ -197,6 +197,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// After a wait for an endpoint, as if nothing had been tried.
   func beginAgain() {
     (attempts, tried) = (0, [])
+    // The balancer that it has hears of no endpoint once the worker has made another for the cluster.
+    if let latest = clusterIndex.flatMap({ worker.clusterState($0, of: state) }) { clusterState = latest }
     beginAttempt()
   }
 

@@ -128,18 +128,18 @@ extension UpstreamConnector {
         guard case .istioMutual(let serverName, let names) = tls else { throw TLSError.configuration("no ISTIO_MUTUAL") }
         let members = names.compactMap { try? SPIFFEID(parsing: $0) }.flatMap(state.names(of:))
         let stream = try ByteStream(
-          socket, state.clientContext(of: source), serverName: serverName,
+          socket, state.clientContext(of: source, latest: worker.state), serverName: serverName,
           expecting: names.isEmpty ? .any : .members(Set(members)))
         // Istio's sidecars choose their filter chain by these names; other servers know only the last.
         try stream.offer(protocols: content.protocols.map { "istio-\($0)" } + [MeshProtocol.tcp] + content.protocols)
         return stream
       case .mesh(let route, let source):
         return try ByteStream(
-          socket, state.clientContext(of: source), serverName: route.serverName,
+          socket, state.clientContext(of: source, latest: worker.state), serverName: route.serverName,
           expecting: .members(state.names(of: route.identity)))
       case .gateway(let route, let source):
         let stream = try ByteStream(
-          socket, state.clientContext(of: source), serverName: route.serverName,
+          socket, state.clientContext(of: source, latest: worker.state), serverName: route.serverName,
           expecting: .members(state.names(of: route.identity)))
         try stream.offer(protocols: content.protocols)
         return stream
@@ -157,11 +157,19 @@ extension UpstreamConnector {
 }
 
 extension ServingState {
-  fileprivate func clientContext(of source: Int?) throws(TLSError) -> TLSContext {
-    guard let source, tls.clients.indices.contains(source), let context = tls.clients[source] else {
-      throw .configuration("the workload has no certificate yet")
+  /// A call may have waited for minutes, so the certificate and the trust are the latest that its workload has.
+  fileprivate func clientContext(of source: Int?, latest: ServingState) throws(TLSError) -> TLSContext {
+    if let source, tls.clients.indices.contains(source) {
+      let workload = snapshot.localWorkloads[source]
+      if latest !== self, let same = latest.localWorkload(key: snapshot.workloads[workload.workload].key),
+        latest.snapshot.localWorkloads[same].identity == workload.identity, latest.tls.clients.indices.contains(same),
+        let context = latest.tls.clients[same]
+      {
+        return context
+      }
+      if let context = tls.clients[source] { return context }
     }
-    return context
+    throw .configuration("the workload has no certificate yet")
   }
 
   /// An identity, and the same workload in the trust domains that are taken for the mesh's own (Istio, `trustDomainAliases`).

@@ -240,6 +240,22 @@ def test_requests_and_connections_wait_for_the_only_instance(lab, node):
     assert sorted(done) == sorted(b"/%d" % number for number in range(20))
 
 
+@pytest.mark.parametrize("protocol", ["tcp", "http"])
+def test_a_waiting_call_finds_the_endpoint_of_a_service_that_was_made_anew(lab, protocol):
+    name, port = ("pg", DATABASE_PORT) if protocol == "tcp" else ("web", 80)
+    service = waiting(name, port, "5m", protocol)
+    lab.apply(service)
+    eventually(lambda: "healthy" in lab.log("client"), "the ports are open", 120)
+    with socket.create_connection(lab.place(name), 120) as call:
+        call.sendall(b"GET / HTTP/1.1\r\nhost: web\r\n\r\n")
+        eventually(lambda: lab.metric("mesh_proxy_connections"), "the call waits", 60)
+        lab.delete(service)
+        lab.apply(service)
+        lab.run_database("n2")
+        lab.run("web", CHECK_PORT, [], "n2", ["--service-port", "80"])
+        assert call.recv(2) == (b"n2" if protocol == "tcp" else b"HT")
+
+
 def test_the_wait_is_bounded_in_time_and_number_and_no_denial_waits(lab):
     def get():
         connection = http.client.HTTPConnection(*lab.place("web"), timeout=120)
