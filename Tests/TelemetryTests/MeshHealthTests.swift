@@ -54,6 +54,16 @@ import Testing
     #expect(mesh.health.problems.first?.text.contains("calls from reviews to ratings") == true)
   }
 
+  @Test func `calls that a route sends to a misspelt host fail, and are one problem`() {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 10, failures: 10, fault: CallFault(flags: .noClusterFound, status: 503))
+    mesh.facts.missing = [
+      .init(service: "rating", destination: "rating", object: "VirtualService default/ratings", percent: 100)
+    ]
+    #expect(mesh.health.problems.map(\.code) == [.missingDestination])
+    #expect(mesh.health.lines == [.failing] && mesh.health.services.contains(.failing))
+  }
+
   @Test func `a mesh at work has nothing to say`() {
     var mesh = Mesh()
     mesh.call("productpage", "reviews", 100)

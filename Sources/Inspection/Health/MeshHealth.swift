@@ -9,6 +9,9 @@ public struct MeshHealth: Sendable {
   public private(set) var lines: [HealthLevel]
   public private(set) var problems: [MeshProblem] = []
 
+  /// From here on, people are told that all requests fail.
+  private static let allShare: Double = 0.95
+
   private let graph: MeshGraph
   private let facts: Facts
   /// The ids of the services that are already reported as gone.
@@ -24,6 +27,7 @@ public struct MeshHealth: Sendable {
     judgeEndpoints()
     let causes = problems.count
     judgeCalls()
+    markFailingGateways()
     judgePastResets()
     judgeSlowServices()
     judgeRefusals(insertingAt: causes)
@@ -221,6 +225,13 @@ public struct MeshHealth: Sendable {
     for service in causes + failing.filter({ !causes.contains($0) }) { judgeFailures(of: service) }
   }
 
+  /// Nobody calls a gateway, so its row shows the requests that it sends. Their services have the problem.
+  private mutating func markFailingGateways() {
+    for (index, service) in graph.services.enumerated() where service.party.kind == .gateway && !service.calls.isEmpty {
+      if service.flow.level == .failing, service.flow.numbers.failedShare >= Self.allShare { services[index] = .failing }
+    }
+  }
+
   private mutating func judgePastResets() {
     for service in graph.services.indices where services[service] == .usual {
       let party = graph.services[service].party
@@ -246,7 +257,8 @@ public struct MeshHealth: Sendable {
   private func slowness(of service: MeshGraph.Service) -> (cause: String, remedy: String?)? {
     let repair = "unless they are long polls, repair the application, and give its route a timeout"
     if !facts.unanswering.isEmpty, facts.unanswering.contains(service.party.id), !service.flow.answersLate {
-      return ("requests have had no response for \(CallOutcome.unansweredAfterSeconds) s", repair)
+      let cause = "requests have had no response for \(CallOutcome.unansweredAfterSeconds) s"
+      return (cause, "test the way to its nodes with mesh-node check; if that works: \(repair)")
     }
     let slow = service.callers.filter { lines[$0] == .atRisk }
     guard !slow.isEmpty else { return nil }
@@ -267,6 +279,8 @@ public struct MeshHealth: Sendable {
     let failing = graph.services[service].callers.filter { lines[$0] == .failing }.map { graph.lines[$0] }
     let flow = failing.reduce(into: CallFlow()) { $0.add($1.flow) }
     if areRefusals(flow, at: service) { return }
+    // The problem of the route is told under the name of its destination.
+    if flow.fault?.outcome.failure == .missingDestination, !facts.missing.isEmpty { return }
     let callers = failing.map { graph.services[$0.from].party }
     if flow.fault?.outcome.failure == .dns, party.kind == .outside {
       let meant = Self.services(called: party.name, by: callers)
@@ -333,7 +347,7 @@ public struct MeshHealth: Sendable {
 
   /// Not finer than somebody wants to read, so that the sentence stays while numbers move.
   private static func percent(_ share: Double) -> String {
-    if share >= 0.95 { return "all" }
+    if share >= allShare { return "all" }
     return share < 0.1 ? "some" : "about \(Int((share * 10).rounded()) * 10) %"
   }
 

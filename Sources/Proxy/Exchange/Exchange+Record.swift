@@ -75,10 +75,19 @@ extension Exchange {
     switch routing.plan.outcome {
     case .passthrough: return hop(to: nil, head.headers.text(head.host))
     case .blackHole: return hop(to: nil, head.headers.text(head.host), "BlackHoleCluster")
+    case .noCluster: return hop(to: intendedService())
     default:
       return hop(
         to: routing.cluster.flatMap { snapshot.clusters.indices.contains($0) ? snapshot.clusters[$0].service : nil })
     }
+  }
+
+  /// The service that a missing destination names, or else the one that the workload has called.
+  @inline(never) private func intendedService() -> Int? {
+    if let named = worker.intendedServices.service(ofCluster: wantedCluster, in: state) { return named }
+    guard !isGateway, let route = routing.plan.route, let table = routeTable else { return nil }
+    return worker.intendedServices.service(
+      ofVirtualHost: table.ports[route.port].virtualHosts[route.virtualHost].name, in: state)
   }
 
   private func writeLog() {
@@ -126,6 +135,14 @@ extension Exchange {
     if case .blackHole = routing.plan.outcome { return "BlackHoleCluster" }
     guard let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) else { return "" }
     return snapshot.clusters[cluster].name
+  }
+
+  /// The name of the cluster, whether it exists or not.
+  var wantedCluster: String {
+    guard case .noCluster(let index, _) = routing.plan.outcome, case .forward(let destinations)? = route?.action,
+      destinations.indices.contains(index)
+    else { return clusterName }
+    return destinations[index].clusterName
   }
 }
 

@@ -51,6 +51,7 @@ final class Worker: TurnHandler {
   var connectionQueues = ConnectionQueues()
   var mirrors = MirrorBudget()
   var telemetry: RequestTelemetry
+  var intendedServices: IntendedServices = IntendedServices()
   var dryRuns = DryRunTelemetry()
   private(set) lazy var audit = AuditTrail(of: self)
   var kept = KeptRequests()

@@ -11,7 +11,7 @@ import time
 import namespaces
 import needs
 import pytest
-from fault_lab import APP_PORT, FaultLab, answering, clock_library, with_status
+from fault_lab import APP_PORT, FaultLab, answering, clock_library, route, with_status
 from faults import FAULTS
 from mesh import eventually
 from objects import GATEWAY_PORT, document
@@ -113,6 +113,27 @@ def test_a_rolling_restart_a_drain_and_a_scan_raise_no_error(mesh_node, ready):
         lab.app.behaviour = second.behaviour = with_status(404)
         assert {lab.through_gateway(f"/scan/{number}") for number in range(200)} == {404}
         slowly(lambda: is_silent(lab), "all views are silent", lab)
+
+
+@pytest.mark.parametrize("caller, destination", [("istio-ingressgateway", {"host": "app", "subset": "v9"}), ("caller", {"host": "ap"})])
+def test_calls_to_a_missing_destination_fail_in_the_figures(mesh_node, ready, caller, destination):
+    def rows():
+        top = lab.json("top")
+        edges = [edge for edge in top["edges"] if (edge["source"], edge["destination"]) == (caller, "app")]
+        services = [service for service in top["services"] if service["name"] in ("app", "istio-ingressgateway") and service["requestsPerSecond"]]
+        return {(row["state"], row["failedPercent"]) for row in edges + services} if edges else None
+
+    rules = [{"route": [{"destination": destination}]}]
+    with FaultLab(mesh_node, 1) as lab:
+        lab.open()
+        if caller == "caller":
+            lab.ended.set()
+            lab.apply(document("VirtualService", "misspelt", {"hosts": ["app"], "http": rules}))
+            lab.spawn(caller, lab.command_line("n1", "run", "--service", caller, "--", "sh", "-c", f"while sleep 0.1; do curl -s app:{APP_PORT}; done"))
+        else:
+            lab.apply(route(*rules))
+        slowly(lambda: rows() == {("error", 100)}, "all rows say that all calls fail", lab)
+        assert lab.codes()["top"] == ["missing_destination"]
 
 
 def test_cancelled_uploads_are_no_failures_of_the_service(mesh_node, ready):

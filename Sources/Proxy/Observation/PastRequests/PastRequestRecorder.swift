@@ -87,17 +87,9 @@ struct PastRequestRecorder {
     if let cluster = exchange.routing.cluster, snapshot.clusters.indices.contains(cluster) {
       return snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
     }
-    let host = wantedCluster.split(separator: "|").last.map(String.init) ?? exchange.head.headers.text(exchange.head.host)
+    let wanted = exchange.wantedCluster.split(separator: "|").last.map(String.init)
+    let host = wanted ?? exchange.head.headers.text(exchange.head.host)
     return snapshot.firstService { $0.host == host }.map(snapshot.name(ofService:)) ?? ""
-  }
-
-  /// The name of the cluster, whether it exists or not.
-  private var wantedCluster: String {
-    guard case .noCluster(let index, _) = exchange.routing.plan.outcome,
-      case .forward(let destinations)? = exchange.route?.action,
-      destinations.indices.contains(index)
-    else { return exchange.clusterName }
-    return destinations[index].clusterName
   }
 
   // MARK: The record
@@ -173,7 +165,7 @@ struct PastRequestRecorder {
       context = RequestContext(port: snapshot.gateways[gateway].port, isHTTPS: caller.isTLS)
     }
     var past = PastRequest.Routing(
-      asked, context, exchange.pipeline?.gateway.claims, by: exchange.routing.plan, in: table, cluster: wantedCluster)
+      asked, context, exchange.pipeline?.gateway.claims, by: exchange.routing.plan, in: table, cluster: exchange.wantedCluster)
     past.timeout = exchange.timers.timeLimit.map(exchange.milliseconds)
     if let cluster = exchange.routing.cluster, snapshot.clusters.indices.contains(cluster) {
       past.add(

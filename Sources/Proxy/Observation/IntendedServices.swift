@@ -1,0 +1,26 @@
+import SnapshotModel
+
+/// The services of calls whose route leads to a subset, port or host that does not exist. Their failures count for these services.
+struct IntendedServices {
+  private var generation: UInt64 = .max
+  /// A search passes all services. The keys come from the configuration, which bounds their number.
+  private var byName: [String: Int?] = [:]
+
+  /// - Parameter name: as Istio writes it, `outbound|PORT|SUBSET|HOST`.
+  mutating func service(ofCluster name: String, in state: ServingState) -> Int? {
+    service(name, in: state) { $0.split(separator: "|").last }
+  }
+
+  /// - Parameter name: `HOST:PORT`
+  mutating func service(ofVirtualHost name: String, in state: ServingState) -> Int? {
+    service(name, in: state) { $0.split(separator: ":").first }
+  }
+
+  private mutating func service(_ name: String, in state: ServingState, host: (String) -> Substring?) -> Int? {
+    if generation != state.generation { (generation, byName) = (state.generation, [:]) }
+    if let known = byName[name] { return known }
+    let found = host(name).map(String.init).flatMap { host in state.snapshot.firstService { $0.host == host } }
+    byName[name] = .some(found)
+    return found
+  }
+}
