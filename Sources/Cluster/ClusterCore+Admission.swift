@@ -120,7 +120,7 @@ extension ClusterCore {
     if raft.isLeader {
       raft.propose(.joinByToken(join)) { if case .success(let entry) = $0, let outcome = entry.outcome { judge(outcome) } }
     } else if let leader, let forward {
-      Task { if let outcome = try? await forward(.joinByToken(join), leader, .now + .seconds(10)) { judge(outcome) } }
+      Task { if let reply = try? await forward(.joinByToken(join), leader, .now + .seconds(10)) { judge(reply.outcome) } }
     }
   }
 

@@ -7,11 +7,12 @@ import Transport
 extension ClusterCore {
   /// Puts a command into the log through whoever leads, trying again while leaders change. Commands are made so that a
   /// second copy changes nothing.
-  nonisolated(nonsending) func propose(_ command: ControlCommand, deadline: ContinuousClock.Instant) async throws -> Outcome {
+  nonisolated(nonsending) func propose(_ command: ControlCommand, deadline: ContinuousClock.Instant) async throws -> LeaderReply
+  {
     let started = ContinuousClock.now
     while true {
       do {
-        if raft.isLeader { return try await proposeHere(command, deadline: deadline) }
+        if raft.isLeader { return LeaderReply(try await proposeHere(command, deadline: deadline), applied: nil) }
         if let leader, let forward { return try await forward(command, leader, deadline) }
       } catch let error as MeshError where Self.isAboutLeadership(error) {
         // The leader moved or is gone; its successor is found below.
@@ -19,6 +20,18 @@ extension ClusterCore {
       if let error = lostQuorum(since: started, deadline: deadline) { throw error }
       try await Task.sleep(for: ClusterLimits.leaderPoll)
     }
+  }
+
+  nonisolated(nonsending) func catchUp(to index: LogIndex, deadline: ContinuousClock.Instant) async throws {
+    while raft.state.applied.index < index {
+      guard ContinuousClock.now < deadline else {
+        throw MeshError(
+          .timeout,
+          "the leader has decided on the change, but \(local.name) has not received that in time; see: mesh-node status")
+      }
+      try await Task.sleep(for: ClusterLimits.leaderPoll)
+    }
+    publishPending()
   }
 
   private static func isAboutLeadership(_ error: MeshError) -> Bool {
@@ -78,6 +91,15 @@ extension ClusterCore {
     }
     return proposal
   }
+}
+
+/// What the leader did with a command.
+public struct LeaderReply: Sendable {
+  public let outcome: Outcome
+  /// How far this node has to apply the log to see that. nil where it leads itself, and from a leader of version 0.2.
+  public let applied: LogIndex?
+
+  public init(_ outcome: Outcome, applied: LogIndex?) { (self.outcome, self.applied) = (outcome, applied) }
 }
 
 /// A proposal on its way through the log: settled once, by its outcome or by its deadline.

@@ -44,7 +44,7 @@ public actor ClusterRuntime {
 
   /// Carries a command to the node that leads Raft, by a remote call.
   public typealias Forward =
-    @Sendable (_ command: ControlCommand, _ leader: NodeName, _ deadline: ContinuousClock.Instant) async throws -> Outcome
+    @Sendable (_ command: ControlCommand, _ leader: NodeName, _ deadline: ContinuousClock.Instant) async throws -> LeaderReply
 
   /// Before links listen.
   ///
@@ -112,7 +112,15 @@ public actor ClusterRuntime {
   /// Waits for a leader and a majority for at most `limit`. Throws `noQuorum` when too few voters are alive to decide, and
   /// `timeout` when it is not known whether the command was committed.
   public func propose(_ command: ControlCommand, within limit: Duration = .seconds(10)) async throws -> Outcome {
-    try await core.propose(command, deadline: .now + limit)
+    try await core.propose(command, deadline: .now + limit).outcome
+  }
+
+  /// As `propose`, and then waits until `view` shows the state in which the leader answered, if that names it.
+  public func proposeAndCatchUp(_ command: ControlCommand, within limit: Duration) async throws -> Outcome {
+    let deadline = ContinuousClock.now + limit
+    let reply = try await core.propose(command, deadline: deadline)
+    if let applied = reply.applied { try await core.catchUp(to: applied, deadline: deadline) }
+    return reply.outcome
   }
 
   /// As `propose`, where this node has to be the leader.

@@ -31,7 +31,8 @@ extension ProcessTests {
       let refused = try cluster.command(["forget", "n3"], node: "n1")
       #expect(refused.status != 0 && refused.errors.contains("mesh-node forget --force n3"), "\(refused)")
       let forgotten = try cluster.command(["forget", "--force", "n3"], node: "n1")
-      #expect(forgotten.status == 0, "\(forgotten)")
+      #expect(forgotten.status == 0 && forgotten.output.contains("only one of n1 and n2 keeps its vote"), "\(forgotten)")
+      #expect(try !cluster.command(["check"], node: "n1").output.contains("admits any host under its name"))
       for client in open { #expect((try? client.request("GET", "/details/0", host: "details:9080"))?.status != 200) }
       try eventually("calls of n3 to be refused") { try cluster.get("/details/0", through: "n3").status == 503 }
       try eventually("calls to n3 to fail") { try cluster.get("/ratings/0", through: "n1").status == 503 }

@@ -61,7 +61,7 @@ struct TestWorker {
 
   @discardableResult
   func propose(_ command: ControlCommand, to leader: NodeName) async throws -> Outcome {
-    try await ConfigActor.on(leader, using: node.system).propose(command.encoded(), for: "mallory").outcome
+    try await ConfigActor.on(leader, using: node.system).propose(command.encoded(), for: "mallory").decoded.outcome
   }
 
   func send(_ kind: FrameKind, _ body: [UInt8], to other: NodeName) {

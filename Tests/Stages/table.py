@@ -108,7 +108,7 @@ STAGES = [
     ring("expose"),
     ring("trials", lanes=2),
     ring("sites", "sites", "sites_routing", "sites_istio"),
-    ring("many-nodes", "many_nodes"),
+    ring("many-nodes", "many_nodes", "own_changes"),
     ring("releases"),
     ring("task-pages", "task_pages", "gateways"),
     ring("first-minutes", "demo", "failover", "stopping"),

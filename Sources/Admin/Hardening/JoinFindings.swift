@@ -21,6 +21,8 @@ struct JoinFindings {
       findings.append(HardeningFinding(.closes, subject: "the join secret", reason: "it brings a forgotten node back"))
     }
     for name in listed where !view.isTrusted(name) && !view.control.rights.admissions.forgotten.contains(name) {
+      // The name of a node that was shut out is denied.
+      guard view.control.posture(of: name) != .gone else { continue }
       findings.append(
         HardeningFinding(
           .remains, subject: "node \(name)",

@@ -46,16 +46,16 @@ struct NodeMembership {
     let moved = isWorker ? "" : ", its roles and vote have moved"
     return [
       "message": "\(name) drains: its workloads get no new requests" + moved + warning
-        + (isWorker ? "" : warningOfOneVoter(without: name))
+        + (isWorker ? "" : warningOfOneVoter(until: "\(name) is undrained"))
     ]
   }
 
-  private func warningOfOneVoter(without name: NodeName) -> String {
+  private func warningOfOneVoter(until end: String = "a third control node has joined") -> String {
     let view = cluster.view
     let staying = view.aliveNodes.filter { view.isControlNode($0) && view.control.posture(of: $0) == .active }
     guard staying.count == 2, view.raft.configuration.voters.count <= 2 else { return "" }
     return "\nwarning: the number of voters is always odd, so only one of \(staying[0]) and \(staying[1]) keeps its vote; "
-      + "if that node fails before \(name) is undrained, nothing can be changed until it returns"
+      + "if that node fails before \(end), nothing can be changed until it returns"
   }
 
   /// Moving addresses need no quorum, so a node hands over its own also when the drain cannot be stored.
@@ -106,6 +106,7 @@ struct NodeMembership {
         "\nwarning: \(late.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "
         + "new connections with them fail until they are renewed: mesh-node certificates"
     }
+    if !rights.isWorker(name) { forgotten += warningOfOneVoter() }
     guard request.force == true else {
       try await GossipKeys(node: node).rotateAll()
       return ["message": forgotten]
@@ -148,18 +149,18 @@ struct NodeMembership {
       revoked = try await revokeKnowledge(of: name, tokens: tokens)
       try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     } while cluster.view.control.trust.nodes.contains(name)
+    let warning = cluster.view.control.rights.isWorker(name) ? "" : warningOfOneVoter()
     return [
       "message": "\(name) is shut out: nodes and workloads refuse it, and it comes back with a new token only\n\(revoked)"
+        + warning
     ]
   }
 
   private func forgetAndDeny(_ name: NodeName) async throws {
     // Forgetting it frees its name, and it may be quick to take that again before it is denied.
     repeat {
-      let progress = ShutOutProgress(of: name, from: cluster.view.control)
       try await log.commit(.forgetNode(name))
       try await log.commit(.setPosture(name, .gone))
-      try await log.eventually("this node to forget \(name)") { progress.isApplied(in: $0.control) }
     } while cluster.view.control.trust.nodes.contains(name)
   }
 

@@ -207,12 +207,12 @@ public distributed actor ConfigActor: MeshActor {
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.
   public distributed func propose(_ command: [UInt8]) async throws -> ProposalReply {
-    ProposalReply(try await proposals.take(command, for: ""))
+    try await proposals.answer(command, for: "")
   }
 
   /// The same for a person, whom the audit log names.
   public distributed func propose(_ command: [UInt8], for person: String) async throws -> ProposalReply {
-    ProposalReply(try await proposals.take(command, for: person))
+    try await proposals.answer(command, for: person)
   }
 
   /// The revision that holds all that was decided before this call; this node has to lead Raft.
@@ -275,8 +275,11 @@ public struct ProposalReply: Codable, Sendable {
   public var kind: Kind
   /// The revision, the current epoch, or the number of the limit or reason.
   public var number: UInt64
+  /// The last entry of the state that the leader had when it answered.
+  public var applied: UInt64?
 
-  public init(_ outcome: Outcome) {
+  public init(_ outcome: Outcome, applied: LogIndex) {
+    self.applied = applied.number
     switch outcome {
     case .applied(let revision): (kind, number) = (.applied, revision.number)
     case .unchanged(let revision): (kind, number) = (.unchanged, revision.number)
@@ -287,7 +290,9 @@ public struct ProposalReply: Codable, Sendable {
     }
   }
 
-  public var outcome: Outcome {
+  public var decoded: LeaderReply { LeaderReply(outcome, applied: applied.map { LogIndex($0) }) }
+
+  private var outcome: Outcome {
     switch kind {
     case .applied: .applied(revision: LogIndex(number))
     case .unchanged: .unchanged(revision: LogIndex(number))

@@ -23,19 +23,25 @@ public final class RemoteProposals: Sendable {
       try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
         let actor = try ConfigActor.on(leader, using: system)
         if let person = RemoteDecision.asker?() {
-          do { return try await actor.propose(command.encoded(), for: person).outcome } catch let error as MeshError
+          do { return try await actor.propose(command.encoded(), for: person).decoded } catch let error as MeshError
             where error.code == .unknownTarget
           {
             // The leader is of an earlier version, and takes no person.
           }
         }
-        return try await actor.propose(command.encoded()).outcome
+        return try await actor.propose(command.encoded()).decoded
       }
     }
   }
 
-  /// On the leader: judges the command, commits it, and audits either.
-  func take(_ bytes: [UInt8], for person: String) async throws -> Outcome {
+  /// On the leader.
+  func answer(_ bytes: [UInt8], for person: String) async throws -> ProposalReply {
+    let outcome = try await take(bytes, for: person)
+    return ProposalReply(outcome, applied: cluster.view.control.applied.index)
+  }
+
+  /// Judges the command, commits it, and audits either.
+  private func take(_ bytes: [UInt8], for person: String) async throws -> Outcome {
     guard let command = try? ControlCommand(decoding: bytes) else {
       throw MeshError(.badArguments, "the command cannot be read; the nodes may run different versions")
     }

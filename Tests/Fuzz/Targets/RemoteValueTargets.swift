@@ -19,7 +19,7 @@ func fuzzRemoteValues(_ bytes: [UInt8]) {
   case 4: judge(source)
   default:
     _ = received(ConfigChange.self, source)
-    _ = received(ProposalReply.self, source)?.outcome
+    _ = received(ProposalReply.self, source)?.decoded
     _ = received(ConfigReply.self, source)?.findings.map { ($0.line + 1, "\($0)") }
     _ = received(SecretRequest.self, source)?.secrets.map { "\($0)" }
     _ = received([BorrowedSecret].self, source).map { BorrowedSecret.file(of: $0) }
