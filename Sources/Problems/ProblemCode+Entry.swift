@@ -29,7 +29,7 @@ extension Problem.Code {
         .error, "Too few voters run, so nothing can be changed. Routing goes on.",
         advice:
           "Start the missing voters. If they are lost for good, [recover from quorum loss](../operations.md#recover-from-quorum-loss).",
-        remedy: "start the missing voters")
+        remedy: "start the missing voters; if they run, mesh-node check says why they are not heard")
     case .nodeDown:
       Entry(
         .warning, "A node is dead, stopped, or does not answer.",

@@ -382,8 +382,8 @@ struct LinkHandshake {
     return Refusal(
       code: .joinSecretMismatch, node: hello.node,
       here: "its join secret is not this node's; both need the join secret file of the cluster",
-      there: "join secret does not match; copy the join secret file of a node of the cluster; "
-        + "a node that was shut out comes back with a new token only")
+      there: "join secret does not match; a node that was shut out comes back with a new token only; "
+        + "for any other node, copy the join secret file of a node of the cluster")
   }
 
   /// The node that the peer's certificate names, when the authority it offers is trusted.

@@ -28,7 +28,7 @@ enum Hints {
     case "failover", "transfer", "step-down": "to move a control role, use: mesh-node roles transfer ROLE NODE"
     case "kill", "shutdown", "down", "halt", "quit": "mesh-node stop shuts a node down; it stays a member and can start again"
     case "up", "serve", "server", "agent": "mesh-node start runs a node, and mesh-node demo runs three with an application"
-    case "remove", "rm", "destroy":
+    case "remove", "rm", "destroy", "force-leave":
       "read the help of delete (configuration objects), detach (applications), leave (a running node) or forget (a dead node)"
     case "list", "ls", "show": "mesh-node members, services and workloads list these, and mesh-node get lists the configuration"
     case "node", "member", "cluster", "cluster-info", "check-inject", "info", "health":

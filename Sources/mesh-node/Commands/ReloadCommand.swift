@@ -1,5 +1,6 @@
 import Admin
 import Dispatch
+import Glibc
 import Networking
 import Nodes
 import Primitives
@@ -46,10 +47,17 @@ extension Command {
       return [
         "node \(client.node) is process \(reply.process) now; process \(reply.previousProcess) ends with its last connection"
           + (limit.map { ", at the latest in \($0)" } ?? "")
-      ]
+      ] + (logsToTerminal(reply.process) ? ["Ctrl-C in its terminal will no longer reach it; to end it: mesh-node stop"] : [])
     }
     return .done
   }
+}
+
+/// The shell takes its terminal back when the process that it has started ends.
+private func logsToTerminal(_ process: some BinaryInteger) -> Bool {
+  guard let resolved = realpath("/proc/\(process)/fd/2", nil) else { return false }
+  defer { free(resolved) }
+  return ["/dev/pts/", "/dev/tty"].contains(where: String(cString: resolved).hasPrefix)
 }
 
 /// The connections that a reload would end.

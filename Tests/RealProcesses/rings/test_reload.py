@@ -9,6 +9,7 @@ import http.client
 import json
 import os
 import pathlib
+import pty
 import re
 import resource
 import select
@@ -321,3 +322,17 @@ def test_a_node_with_ipv6_is_checked_and_reloaded(stopped):
     eventually(lambda: names("::1") == names(second) == "entrance", "the API answers at both addresses")
     mesh.move("n1", "::1", secondAddress=f"{second}0")
     assert "needs a restart" in refusal(mesh, "reload")
+
+
+def test_a_node_in_a_terminal_is_said_to_need_stop(stopped):
+    stopped.start()
+    assert "Ctrl-C" not in stopped.command("reload", node="n2")
+    stopped.stop_node("n1")
+    master, terminal = pty.openpty()
+    try:
+        stopped.spawn("n1", ["sh", "-c", f'exec "$@" 2>{os.ttyname(terminal)}', "sh", *stopped.command_line("n1", "start")])
+        eventually(lambda: stopped.is_ready("n1"), "n1 is ready", 120)
+        assert "to end it: mesh-node stop" in stopped.command("reload")
+    finally:
+        os.close(master)
+        os.close(terminal)
