@@ -11,10 +11,10 @@ public struct LoadTable: Sendable {
     public let load: CircuitBreakers
     let members: ClusterMembers
 
-    fileprivate init(_ cluster: Cluster, after old: Entry?, now: Instant) {
+    fileprivate init(_ cluster: Cluster, _ load: CircuitBreakers, after old: ClusterMembers?, now: Instant) {
       name = cluster.name
-      load = old?.load ?? CircuitBreakers(now: now, interval: cluster.outlierDetection?.interval)
-      members = ClusterMembers(cluster, after: old?.members, load, now: now)
+      self.load = load
+      members = ClusterMembers(cluster, after: old, load, now: now)
     }
 
     public var hasEjected: Bool { load.ejected.load(ordering: .relaxed) > 0 }
@@ -28,10 +28,25 @@ public struct LoadTable: Sendable {
   /// Shared by the tables of all snapshots in which the cluster is the same.
   private final class Cell: Sendable {
     let entry = AtomicLazyReference<Entry>()
+    /// The cell from before the changes of a cluster that nobody had called. A worker that is still on an earlier table may call
+    /// it yet, so the counts are kept there for all of them.
+    let origin: Cell?
+    private let load: AtomicLazyReference<CircuitBreakers> = AtomicLazyReference()
 
-    init(_ known: Entry? = nil) { if let known { _ = entry.storeIfNil(known) } }
+    init(_ known: Entry) {
+      origin = nil
+      _ = entry.storeIfNil(known)
+    }
+
+    init(afterUncalled old: Cell?) { origin = old?.origin ?? old }
+
+    func makeEntry(of cluster: Cluster, now: Instant) -> Entry {
+      let shared = (origin ?? self).load.storeIfNil(CircuitBreakers(now: now, interval: cluster.outlierDetection?.interval))
+      return entry.storeIfNil(Entry(cluster, shared, after: nil, now: now))
+    }
   }
 
+  private let clusters: ClusterTable
   private var cells = ChunkedArray<Cell>()
   private let now: Instant
   /// Clusters that were looked at to make this table.
@@ -43,6 +58,7 @@ public struct LoadTable: Sendable {
   public init(_ clusters: ClusterTable, after old: LoadTable? = nil, changed: [ClusterIndex]? = nil, now: Instant = .zero) {
     let visited = old == nil ? Array(clusters.indices) : changed ?? Array(clusters.indices)
     clustersVisited = visited.count
+    self.clusters = clusters
     self.now = now
     if let old { cells = old.cells }
     var leftOver = LeftOver(cells, visited: visited, count: clusters.count)
@@ -50,8 +66,11 @@ public struct LoadTable: Sendable {
     // Clusters that stay in place go first: several rules can be in force for different clients of one destination, so names repeat.
     let known = visited.map { index in leftOver.isEmpty ? nil : leftOver.take(index, clusters.name(index)) }
     for (place, index) in visited.enumerated() {
-      let old = known[place] ?? (leftOver.isEmpty ? nil : leftOver.take(clusters.name(index)))
-      let cell = Self.cell(of: index, clusters, after: old, now: now)
+      let name = clusters.name(index)
+      let entry = known[place] ?? (leftOver.isEmpty ? nil : leftOver.take(name))
+      let cell =
+        entry.map { Cell(Entry(clusters[index], $0.load, after: $0.members, now: now)) }
+        ?? Self.uncalled(clusters.ifInUse(index), after: old?.cell(at: index, named: name), now: now)
       if index < cells.count { cells.replace(at: index, with: cell) } else { cells.append(cell) }
     }
   }
@@ -60,11 +79,15 @@ public struct LoadTable: Sendable {
     self.init(ClusterTable(clusters), after: old, changed: changed, now: now)
   }
 
-  private static func cell(of index: ClusterIndex, _ clusters: ClusterTable, after old: Entry?, now: Instant) -> Cell {
-    if let old { return Cell(Entry(clusters[index], after: old, now: now)) }
+  private static func uncalled(_ cluster: Cluster?, after old: Cell?, now: Instant) -> Cell {
+    let cell = Cell(afterUncalled: old)
     // Slow start counts from an endpoint's arrival, whether its cluster is called or not.
-    guard let cluster = clusters.ifInUse(index), cluster.loadBalancer.warmup != nil else { return Cell() }
-    return Cell(Entry(cluster, after: nil, now: now))
+    if let cluster, cluster.loadBalancer.warmup != nil { _ = cell.makeEntry(of: cluster, now: now) }
+    return cell
+  }
+
+  private func cell(at index: ClusterIndex, named name: String) -> Cell? {
+    index < cells.count && clusters.name(index) == name ? cells[index] : nil
   }
 
   public var count: Int { cells.count }
@@ -74,7 +97,7 @@ public struct LoadTable: Sendable {
   /// - Parameter cluster: the one at this index.
   public func entry(_ index: ClusterIndex, of cluster: @autoclosure () -> Cluster) -> Entry {
     let cell = cells[index]
-    return cell.entry.load() ?? cell.entry.storeIfNil(Entry(cluster(), after: nil, now: now))
+    return cell.entry.load() ?? cell.makeEntry(of: cluster(), now: now)
   }
 
   /// The entry of a cluster; nil: it was not called.

@@ -34,6 +34,22 @@ import Testing
     #expect(second.entry(0, of: more).members.of(more).hosts.prefix(2).elementsEqual(hosts, by: ===))
   }
 
+  @Test(arguments: [[0, 1, 2], [2, 1, 0], [1, 0, 2]])
+  func `a cluster that is first called while it changes has one count`(order: [Int]) {
+    let versions = [named("c", [1]), named("c", [1, 2]), named("c", [2])]
+    var tables = [LoadTable([versions[0]])]
+    for version in versions.dropFirst() { tables.append(LoadTable([version], after: tables.last, changed: [0])) }
+    let loads = order.map { tables[$0].entry(0, of: versions[$0]).load }
+    #expect(loads.allSatisfy { $0 === loads[0] })
+  }
+
+  @Test func `another cluster in the place of an uncalled one has its own count`() {
+    let (one, other) = (named("c", [1]), named("d", [1]))
+    let first = LoadTable([one])
+    let second = LoadTable([other], after: first, changed: [0])
+    #expect(first.entry(0, of: one).load !== second.entry(0, of: other).load)
+  }
+
   @Test func `a cluster that moved into a gap takes what is known of it along`() {
     let clusters = [named("a", [1]), named("b", [2]), named("c", [3])]
     let first = LoadTable(clusters)
