@@ -22,7 +22,7 @@ import Testing
   }
 
   /// Asks about every call, or only those to some path.
-  private static func access(
+  static func access(
     _ authorizers: [(path: String?, ExternalAuthorizer)], deny: [AuthorizationRule] = []
   ) -> AccessPolicies {
     var access = AccessPolicies()

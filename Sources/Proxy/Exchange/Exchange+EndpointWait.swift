@@ -20,8 +20,6 @@ extension Exchange {
 
   func endWaitForEndpoint() {
     routing.clusterState?.load.endPending()
-    // The balancer that it has hears of no endpoint once the worker has made another for the cluster.
-    if let latest = routing.cluster.flatMap({ worker.clusterState($0, of: state) }) { routing.clusterState = latest }
     beginAttempt()
   }
 }

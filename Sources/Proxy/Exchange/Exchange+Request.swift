@@ -262,6 +262,9 @@ extension Exchange {
     guard let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) else {
       return reply(.noCluster(isGatewayAPI: false))
     }
+    if state !== worker.state, let held = routing.clusterState {
+      routing.clusterState = worker.clusterState(cluster, of: state) ?? held
+    }
     // Single fields are read throughout: copying a cluster would count references to all of its parts.
     if snapshot.clusters[cluster].discovery == .originalDestination {
       armPerTryTimer()

@@ -174,7 +174,6 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     switch plan {
     case .forward(let cluster, _), .passthrough(let cluster):
       guard snapshot.clusters.indices.contains(cluster) else { return refuse(.noCluster) }
-      clusterState = worker.clusterState(cluster, of: state)
       beginAttempt()
     case .noCluster: refuse(.noCluster)
     case .blackHole: refuse(.blackHole)
@@ -197,8 +196,6 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// After a wait for an endpoint, as if nothing had been tried.
   func beginAgain() {
     (attempts, tried) = (0, [])
-    // The balancer that it has hears of no endpoint once the worker has made another for the cluster.
-    if let latest = clusterIndex.flatMap({ worker.clusterState($0, of: state) }) { clusterState = latest }
     beginAttempt()
   }
 
@@ -207,6 +204,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     if case .inbound(let target) = routeInput.way {
       if enter(target), let inboundAdmission { connect(EndpointAddress(inboundAdmission, for: caller, in: state)) }
       return
+    }
+    if let latest = clusterIndex.flatMap({ worker.clusterState($0, of: state) }), latest !== clusterState {
+      uncount()
+      clusterState = latest
     }
     guard let cluster, let clusterIndex, let clusterState else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }

@@ -155,6 +155,7 @@ final class Worker: TurnHandler {
   }
 
   /// A call that has waited for a check or for its client's first bytes may have an earlier state, whose clusters have other numbers.
+  /// Each attempt asks again: once a cluster is made anew, its earlier balancer hears of no endpoint.
   @inline(__always) func clusterState(_ cluster: ClusterIndex, of own: ServingState) -> ClusterState? {
     guard let index = own === state ? cluster : clusterManager.index(of: cluster, in: own.snapshot) else { return nil }
     return clusterManager[index]

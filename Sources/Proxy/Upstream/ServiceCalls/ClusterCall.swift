@@ -53,7 +53,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private let request: RequestHead
   private let requestBody: [UInt8]
   private let cluster: ClusterIndex
-  private let clusterState: ClusterState
+  private var clusterState: ClusterState
   /// Held until the end, so that the two do not keep each other.
   private var observer: (any ClusterCallObserver)?
 
@@ -121,10 +121,10 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     tries += 1
     let target = state.snapshot.clusters[cluster]
     let request = PickRequest(tried: tried)
+    clusterState = worker.clusterState(cluster, of: state) ?? clusterState
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: worker.loop.now, random: &worker.random),
-      target.endpoints.indices.contains(ticket.index), !tried.contains(ticket.key)
+      !tried.contains(ticket.key), let endpoint = worker.clusterManager.endpoint(of: ticket, in: cluster, of: state.snapshot)
     else { return end(lastError ?? .noHealthyUpstream) }
-    let endpoint = target.endpoints[ticket.index]
     guard clusterState.load.beginRequest(target.connectionPool) else { return end(.overflow) }
     clusterState.balancer.started(ticket)
     self.ticket = ticket
