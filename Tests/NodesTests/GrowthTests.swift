@@ -34,7 +34,7 @@ extension ProcessTests {
       // The one that began the cluster goes first.
       for (node, rest) in [("n1", ["n2", "n3"]), ("n3", ["n2"])] {
         let left = try cluster.command(["leave"], node: node, file: cluster.file(of: node))
-        #expect(left.status == 0, "\(left)")
+        #expect(left.status == 0 && left.output.contains("keeps its vote") == (rest.count == 2), "\(left)")
         #expect(try cluster.process(node).ended() == 0)
         try eventually("one voter, and \(node) to be no member") {
           try rest.allSatisfy { other in

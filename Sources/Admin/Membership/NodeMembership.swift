@@ -27,7 +27,9 @@ struct NodeMembership {
     let lost = isDraining ? await ServiceDirectory(node: node).servicesLost(without: name) : []
     try await store(isDraining: isDraining, of: name)
     let isWorker = cluster.view.control.rights.isWorker(name)
-    guard isDraining else { return ["message": "\(name) takes traffic\(isWorker ? "" : ", roles and votes") again"] }
+    guard isDraining else {
+      return ["message": "\(name) is in service: it takes traffic\(isWorker ? "" : ", roles and votes")"]
+    }
     do {
       try await log.eventually("\(name) to give up its roles and its vote") { view in
         !Self.isBusy(name, view) || view.raft.configuration.voters == [name]
@@ -46,12 +48,13 @@ struct NodeMembership {
     let moved = isWorker ? "" : ", its roles and vote have moved"
     return [
       "message": "\(name) drains: its workloads get no new requests" + moved + warning
-        + (isWorker ? "" : warningOfOneVoter(until: "\(name) is undrained"))
+        + warningOfOneVoter(without: name, until: "\(name) is undrained")
     ]
   }
 
-  private func warningOfOneVoter(until end: String = "a third control node has joined") -> String {
+  private func warningOfOneVoter(without name: NodeName, until end: String = "a third control node has joined") -> String {
     let view = cluster.view
+    if view.control.rights.isWorker(name) { return "" }
     let staying = view.aliveNodes.filter { view.isControlNode($0) && view.control.posture(of: $0) == .active }
     guard staying.count == 2, view.raft.configuration.voters.count <= 2 else { return "" }
     return "\nwarning: the number of voters is always odd, so only one of \(staying[0]) and \(staying[1]) keeps its vote; "
@@ -79,7 +82,8 @@ struct NodeMembership {
     do { try await cluster.depart(within: ControlLog.timeout) } catch {
       words += "\nits vote and roles could not be moved first: \((error as? MeshError)?.message ?? "\(error)")"
     }
-    return ["message": words + "\nit stays out until: mesh-node start --rejoin --node \(node.name)"]
+    words += "\nit stays out until: mesh-node start --rejoin --node \(node.name)"
+    return ["message": words + warningOfOneVoter(without: node.name)]
   }
 
   func forget(_ request: ForgetRequest) async throws -> [String: String] {
@@ -106,7 +110,7 @@ struct NodeMembership {
         "\nwarning: \(late.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "
         + "new connections with them fail until they are renewed: mesh-node certificates"
     }
-    if !rights.isWorker(name) { forgotten += warningOfOneVoter() }
+    forgotten += warningOfOneVoter(without: name)
     guard request.force == true else {
       try await GossipKeys(node: node).rotateAll()
       return ["message": forgotten]
@@ -149,18 +153,19 @@ struct NodeMembership {
       revoked = try await revokeKnowledge(of: name, tokens: tokens)
       try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     } while cluster.view.control.trust.nodes.contains(name)
-    let warning = cluster.view.control.rights.isWorker(name) ? "" : warningOfOneVoter()
     return [
       "message": "\(name) is shut out: nodes and workloads refuse it, and it comes back with a new token only\n\(revoked)"
-        + warning
+        + warningOfOneVoter(without: name)
     ]
   }
 
   private func forgetAndDeny(_ name: NodeName) async throws {
     // Forgetting it frees its name, and it may be quick to take that again before it is denied.
     repeat {
+      let progress = ShutOutProgress(of: name, from: cluster.view.control)
       try await log.commit(.forgetNode(name))
       try await log.commit(.setPosture(name, .gone))
+      try await log.eventually("this node to forget \(name)") { progress.isApplied(in: $0.control) }
     } while cluster.view.control.trust.nodes.contains(name)
   }
 
