@@ -66,7 +66,13 @@ public func ownDescriptor(_ path: String) -> Int32? {
 private func linkTarget(of path: String) throws(FileError) -> String {
   var status = stat()
   guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFLNK else { return path }
-  guard let resolved = realpath(path, nil) else { throw .last("it is a link that leads to no file: ") }
+  guard let resolved = resolvedPath(path) else { throw .last("it is a link that leads to no file: ") }
+  return resolved
+}
+
+/// The absolute path without links; nil, with `errno` set, when it leads nowhere.
+public func resolvedPath(_ path: String) -> String? {
+  guard let resolved = realpath(path, nil) else { return nil }
   defer { free(resolved) }
   return String(cString: resolved)
 }

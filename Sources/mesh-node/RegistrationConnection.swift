@@ -1,4 +1,5 @@
 import Admin
+import Cluster
 import Glibc
 
 /// The connection by which a process holds a workload's registration. Its owner opens it again when the node has restarted.
@@ -65,10 +66,7 @@ extension WorkloadEventLine {
     var environment = currentEnvironment()
     // A proxy of the caller's would lead past the mesh.
     environment["http_proxy"] = nil
-    if let path = realpath(workloadSocket, nil) {
-      environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(String(cString: path))"
-      free(path)
-    }
+    if let path = resolvedPath(workloadSocket) { environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(path)" }
     environment["MESH_NODE"] = node
     environment["MESH_WORKLOAD"] = workload
     if let user {

@@ -115,14 +115,13 @@ final class XDSLauncher {
   }
 
   private func start(_ registration: WorkloadEventLine, namespace: String) throws {
-    guard let socket = realpath(options.socket, nil) else {
+    guard let socket = resolvedPath(options.socket) else {
       throw CommandFailure("node \(client.node) serves no xDS at \(options.socket): see its log, or upgrade it")
     }
-    defer { free(socket) }
     let made = try Self.makeDirectory()
     directory = made
     hintTime = .now + .seconds(10)
-    let bootstrap = Bootstrap(socket: String(cString: socket), directory: made, id: "\(registration.workload).\(namespace)")
+    let bootstrap = Bootstrap(socket: socket, directory: made, id: "\(registration.workload).\(namespace)")
     guard options.role.isEnvoy else { return try write(Self.grpcFile, bootstrap.grpc) }
     try write(Self.envoyFile, bootstrap.envoy(isDelta: options.isDelta, adminSocket: path(Self.adminSocket)))
     try createDirectories(path(Self.adminDirectory))

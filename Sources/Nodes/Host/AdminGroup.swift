@@ -1,3 +1,4 @@
+import Cluster
 import Glibc
 import Networking
 
@@ -28,9 +29,7 @@ struct AdminGroup {
 
   /// Names a parent directory that is closed to the group, with the remedy; nil without one.
   func obstacle(above directory: String) -> String? {
-    guard let resolved = realpath(directory, nil) else { return nil }
-    defer { free(resolved) }
-    var path = String(cString: resolved)
+    guard var path = resolvedPath(directory) else { return nil }
     while let slash = path.lastIndex(of: "/"), slash != path.startIndex {
       path = String(path[..<slash])
       var status = stat()

@@ -1,3 +1,4 @@
+import Cluster
 import Glibc
 
 /// The directory beside the data directory, through which users with a grant and viewers reach the registration socket.
@@ -7,13 +8,12 @@ struct SocketDirectory {
 
   init(of node: ClusterFile.Node, in file: ClusterFile) {
     guard !file.workloadUsers.isEmpty || file.viewerGroup != nil,
-      let resolved = realpath(file.dataDirectory(of: node) + "/..", nil)
+      let resolved = resolvedPath(file.dataDirectory(of: node) + "/..")
     else {
       path = nil
       return
     }
-    path = String(cString: resolved)
-    free(resolved)
+    path = resolved
   }
 
   /// Lets all users pass through `.mesh`, which `init` makes, and list nothing. Other directories are the administrator's to open.

@@ -1,3 +1,4 @@
+import Cluster
 import Glibc
 
 /// The pages of the program's file that are mapped into this process. The start runs much code once, and the kernel maps 64 KiB
@@ -5,8 +6,7 @@ import Glibc
 enum ProgramPages {
   /// Unmaps them. They stay in the page cache, and those that are still in use come back without a read from disk.
   static func unmap() {
-    guard let program = realpath("/proc/self/exe", nil) else { return }
-    defer { free(program) }
+    guard let program = resolvedPath("/proc/self/exe") else { return }
     guard let file = fopen("/proc/self/smaps", "re") else { return }
     defer { fclose(file) }
     let lines: AnyIterator<String> = AnyIterator {
@@ -14,7 +14,7 @@ enum ProgramPages {
         fgets(line.baseAddress, Int32(line.count), file).map { String(cString: $0) }
       }
     }
-    for range in unchanged(of: String(cString: program), smaps: lines) {
+    for range in unchanged(of: program, smaps: lines) {
       _ = madvise(UnsafeMutableRawPointer(bitPattern: range.lowerBound), range.count, MADV_DONTNEED)
     }
   }

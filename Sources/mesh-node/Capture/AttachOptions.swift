@@ -1,5 +1,4 @@
 import Admin
-import Glibc
 import Nodes
 import Primitives
 
@@ -17,14 +16,13 @@ struct AttachOptions {
   /// - Parameter defaults: each like `--name=value`; it counts unless that option is given.
   init(_ arguments: Arguments, defaults: [String]) throws {
     let file = try ClusterFile.load(arguments)
-    guard let path = realpath(file.path, nil) else { throw CommandFailure("\(file.path): \(errorText(errno))") }
-    defer { free(path) }
+    let path = try existingPath(file.path)
     let node = try file.chosenNode(arguments)
     let given = Self.all.flatMap { option in
       arguments.flag(option.name) ? ["--\(option.name)"] : arguments.allValues(option.name).map { "--\(option.name)=\($0)" }
     }
     let named = Set(given.map { $0.prefix { $0 != "=" } })
-    place = ["--config=\(String(cString: path))", "--node=\(node.name)"]
+    place = ["--config=\(path)", "--node=\(node.name)"]
     run = place + defaults.filter { !named.contains($0.prefix { $0 != "=" }) } + given
     request = try WorkloadRequest(Arguments(run, for: .run))
     try request.validate(nodeAddress: node.address)

@@ -49,9 +49,7 @@ enum SavedFirewall {
     var (pending, seen, found) = (paths, Set<String>(), [File]())
     while let written = pending.popLast(), seen.count < filesMax {
       // A link must stay one.
-      guard let resolved = realpath(written, nil) else { continue }
-      let path = String(cString: resolved)
-      free(resolved)
+      guard let path = resolvedPath(written) else { continue }
       guard seen.insert(path).inserted, let bytes = try? readFile(path, bytesMax: bytesMax) else { continue }
       let ruleset = SavedRuleset(bytes)
       if !ruleset.meshTables.isEmpty { found.append(File(path: path, ruleset: ruleset)) }

@@ -191,7 +191,7 @@ private struct Kubeconfig {
     if request.readsSecrets { words.append("--secrets") }
     return [
       "exec:", "  apiVersion: \(Self.execVersion)", "  interactiveMode: Never",
-      "  command: \(quoted(try resolved("/proc/self/exe")))",
+      "  command: \(quoted(try existingPath("/proc/self/exe")))",
       "  args: [\(words.map(quoted).joined(separator: ", "))]",
     ]
   }
@@ -215,11 +215,5 @@ private struct Kubeconfig {
 
   private func quoted(_ text: String) -> String { String(decoding: JSONValue.string(text).text, as: UTF8.self) }
   private func base64(_ text: String) -> String { Base64.encode(Array(text.utf8)) }
-  private func absolute(_ path: String) throws -> String { path.hasPrefix("/") ? path : "\(try resolved("."))/\(path)" }
-
-  private func resolved(_ path: String) throws -> String {
-    guard let found = realpath(path, nil) else { throw CommandFailure("\(path): \(errorText(errno))") }
-    defer { free(found) }
-    return String(cString: found)
-  }
+  private func absolute(_ path: String) throws -> String { path.hasPrefix("/") ? path : "\(try existingPath("."))/\(path)" }
 }

@@ -1,4 +1,5 @@
 import Admin
+import Cluster
 import Dispatch
 import Glibc
 import Networking
@@ -55,9 +56,8 @@ extension Command {
 
 /// The shell takes its terminal back when the process that it has started ends.
 private func logsToTerminal(_ process: some BinaryInteger) -> Bool {
-  guard let resolved = realpath("/proc/\(process)/fd/2", nil) else { return false }
-  defer { free(resolved) }
-  return ["/dev/pts/", "/dev/tty"].contains(where: String(cString: resolved).hasPrefix)
+  guard let resolved = resolvedPath("/proc/\(process)/fd/2") else { return false }
+  return ["/dev/pts/", "/dev/tty"].contains(where: resolved.hasPrefix)
 }
 
 /// The connections that a reload would end.

@@ -123,15 +123,11 @@ private struct KeepCertificateCommand {
   }
 
   private func install() throws {
-    func absolute(_ path: String) throws(CommandFailure) -> String {
-      guard let real = realpath(path, nil) else { throw CommandFailure("\(path): \(errorText(errno))") }
-      defer { free(real) }
-      return String(cString: real)
-    }
     let file = try ClusterFile.load(arguments)
-    var words = [try absolute("/proc/self/exe"), "keep-certificate"] + hosts
+    var words = [try existingPath("/proc/self/exe"), "keep-certificate"] + hosts
     words += [
-      "--directory=\(try absolute(directory))", "--namespace=\(orders.namespace)", "--config=\(try absolute(file.path))",
+      "--directory=\(try existingPath(directory))", "--namespace=\(orders.namespace)",
+      "--config=\(try existingPath(file.path))",
     ]
     words += ["--node=\(orders.client.node)"] + (arguments.value("run").map { ["--run=\($0)"] } ?? [])
     // A unit's quoting is JSON's, and it expands % and $.
@@ -139,7 +135,7 @@ private struct KeepCertificateCommand {
       String(decoding: JSONValue.string($0).text, as: UTF8.self).replacing("%", with: "%%").replacing("$", with: "$$")
     }
     let unit =
-      "mesh-certificate-\(Exposure.name(of: hosts[0]))-\(String(FNV1a.hash(try absolute(directory).utf8) >> 48, radix: 16)).service"
+      "mesh-certificate-\(Exposure.name(of: hosts[0]))-\(String(FNV1a.hash(try existingPath(directory).utf8) >> 48, radix: 16)).service"
     let text = """
       [Unit]
       Description=Keeps the certificate of \(hosts[0]) in files

@@ -17,9 +17,8 @@ struct ContainerHold {
 
   /// This program's path, as a word of the shell.
   static func quotedProgram() throws -> String {
-    guard let path = realpath("/proc/self/exe", nil) else { throw CommandFailure("/proc/self/exe: \(errorText(errno))") }
-    defer { free(path) }
-    return "'\(String(cString: path).replacing("'", with: #"'\''"#))'"
+    let path = try existingPath("/proc/self/exe")
+    return "'\(path.replacing("'", with: #"'\''"#))'"
   }
 
   /// - Parameters:
