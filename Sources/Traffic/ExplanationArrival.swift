@@ -6,7 +6,7 @@ extension Explanation {
     var cluster: ClusterView = ClusterView(snapshot.clusters.peek(index), snapshot)
     cluster.endpoints.removeAll { $0.site != nil }
     for place in cluster.endpoints.indices { cluster.endpoints[place].isEligible = cluster.endpoints[place].health == .healthy }
-    virtualHost = cluster.name.split(separator: "|").last.map { "\($0):\(port)" }
+    virtualHost = "\(ClusterName.host(of: cluster.name)):\(port)"
     (rules, rulesNotReached, split, policies, clusters) = ([], 0, [], [], [cluster])
     let outcome: String =
       cluster.endpoints.contains(where: \.isEligible) ? "arrives at \(cluster.name)" : "no endpoint here is healthy"

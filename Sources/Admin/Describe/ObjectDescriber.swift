@@ -150,7 +150,7 @@ struct ObjectDescriber {
   /// By the last part of clusters' names, since a cluster of the host that is missing counts as well.
   private static func leads(_ route: Route, to host: String) -> Bool {
     guard case .forward(let destinations) = route.action else { return false }
-    return destinations.contains { $0.clusterName.split(separator: "|").last.map { $0 == host } ?? false }
+    return destinations.contains { ClusterName.host(of: $0.clusterName) == host }
   }
 
   private static func destinations(of route: Route) -> [String] {

@@ -1,3 +1,4 @@
+import SnapshotModel
 import Traffic
 
 /// Why a request failed, or was slow, in words for people who know nothing of flags, and what to do next.
@@ -201,14 +202,14 @@ private struct CauseWords {
       )
     }
     if request.has("NC") {
-      let parts = (routing?.cluster ?? "").split(separator: "|", omittingEmptySubsequences: false)
-      if parts.count == 4, !parts[2].isEmpty {
+      let name = ClusterName(routing?.cluster ?? "")
+      if let subset, let host = name?.host {
         return (
-          .missingSubset, "\(rule) sends it to subset \(parts[2]) of \(parts[3]), which no DestinationRule defines.",
-          "Define subset \(parts[2]) in a DestinationRule for \(parts[3]), or correct the rule."
+          .missingSubset, "\(rule) sends it to subset \(subset) of \(host), which no DestinationRule defines.",
+          "Define subset \(subset) in a DestinationRule for \(host), or correct the rule."
         )
       }
-      let target = parts.count == 4 ? "\(parts[3]), port \(parts[1])" : "a destination"
+      let target = name.map { "\($0.host), port \($0.port)" } ?? "a destination"
       return (
         .missingSubset, "\(rule) sends it to \(target), which the mesh does not know.",
         "If that service has stopped, start it. Otherwise correct the destination in the rule: mesh-node services lists what there is."
@@ -230,9 +231,9 @@ private struct CauseWords {
     return nil
   }
 
-  private var subset: Substring? {
-    let parts = (routing?.cluster ?? "").split(separator: "|", omittingEmptySubsequences: false)
-    return parts.count == 4 && !parts[2].isEmpty ? parts[2] : nil
+  private var subset: String? {
+    guard let name = ClusterName(routing?.cluster ?? ""), !name.subset.isEmpty else { return nil }
+    return name.subset
   }
 
   // MARK: The other end

@@ -99,10 +99,9 @@ extension RouteInserter.Insertion {
 extension ClusterPool {
   /// - Parameter name: `outbound|port|subset|host`.
   fileprivate mutating func cluster(_ name: String, _ client: ClientScope) -> ClusterIndex? {
-    let parts = name.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
-    guard parts.count == 4, let service = catalog.index(ofHost: parts[3], seenFrom: client.namespace),
-      let port = catalog.entries[service].service.ports.firstIndex(where: { $0.number == UInt16(parts[1]) })
+    guard let parts = ClusterName(name), let service = catalog.index(ofHost: parts.host, seenFrom: client.namespace),
+      let port = catalog.entries[service].service.ports.firstIndex(where: { $0.number == UInt16(parts.port) })
     else { return nil }
-    return cluster(service: service, port: port, subset: parts[2].isEmpty ? nil : parts[2], client: client)
+    return cluster(service: service, port: port, subset: parts.subset.isEmpty ? nil : parts.subset, client: client)
   }
 }

@@ -83,7 +83,7 @@ extension Exchange {
   }
 
   /// The service that a missing destination names, or else the one that the workload has called.
-  @inline(never) private func intendedService() -> Int? {
+  @inline(never) func intendedService() -> Int? {
     if let named = worker.intendedServices.service(ofCluster: wantedCluster, in: state) { return named }
     guard !isGateway, let route = routing.plan.route, let table = routeTable else { return nil }
     return worker.intendedServices.service(

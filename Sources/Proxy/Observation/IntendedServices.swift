@@ -8,18 +8,18 @@ struct IntendedServices {
 
   /// - Parameter name: as Istio writes it, `outbound|PORT|SUBSET|HOST`.
   mutating func service(ofCluster name: String, in state: ServingState) -> Int? {
-    service(name, in: state) { $0.split(separator: "|").last }
+    service(name, in: state) { ClusterName($0)?.host }
   }
 
   /// - Parameter name: `HOST:PORT`
   mutating func service(ofVirtualHost name: String, in state: ServingState) -> Int? {
-    service(name, in: state) { $0.split(separator: ":").first }
+    service(name, in: state) { $0.split(separator: ":").first.map(String.init) }
   }
 
-  private mutating func service(_ name: String, in state: ServingState, host: (String) -> Substring?) -> Int? {
+  private mutating func service(_ name: String, in state: ServingState, host: (String) -> String?) -> Int? {
     if generation != state.generation { (generation, byName) = (state.generation, [:]) }
     if let known = byName[name] { return known }
-    let found = host(name).map(String.init).flatMap { host in state.snapshot.firstService { $0.host == host } }
+    let found = host(name).flatMap { host in state.snapshot.firstService { $0.host == host } }
     byName[name] = .some(found)
     return found
   }

@@ -60,7 +60,7 @@ final class FilterCall: ClusterCallObserver {
   ) {
     let fields: [HeaderPair] =
       [(Names.contentType.bytes, Names.grpc), (Names.te.bytes, Names.trailers)] + metadata.ordinaryFields
-    let host = cluster.split(separator: "|").last ?? ""
+    let host = ClusterName.host(of: cluster)
     guard let head = RequestHead(Array("POST".utf8), Array(path.utf8), authority: Array(host.utf8), fields, bodyBytes: nil)
     else { return nil }
     let timeout = unary.map { Self.timeout($0.milliseconds) } ?? FilterLimits.streamTime

@@ -76,11 +76,10 @@ public struct PatchMatch: Hashable, Sendable {
   public func holds(forCluster name: String, in context: Context) -> Bool {
     guard holds(in: context) else { return false }
     if let wanted = cluster.name { return wanted == name }
-    let parts = name.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
-    guard parts.count == 4 else { return cluster == Cluster() }
+    guard let parts = ClusterName(name) else { return cluster == Cluster() }
     // Inbound clusters have no host in their name, and Istio lets the condition on it pass.
-    return cluster.port.admits(Int(parts[1])) && cluster.subset.admits(parts[2])
-      && (context == .inbound || cluster.service.admits(parts[3]))
+    return cluster.port.admits(Int(parts.port)) && cluster.subset.admits(parts.subset)
+      && (context == .inbound || cluster.service.admits(parts.host))
   }
 }
 

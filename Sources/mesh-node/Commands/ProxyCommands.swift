@@ -1,5 +1,6 @@
 import Admin
 import Primitives
+import SnapshotModel
 
 extension Command {
   static let config = Command(
@@ -105,8 +106,7 @@ private struct ConfigFilter {
 
   /// By a name such as `outbound|9080|v1|reviews.default.svc.cluster.local`.
   func admits(cluster: String) -> Bool {
-    let parts = cluster.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
-    guard parts.count == 4 else { return host == nil && port == nil && subset == nil }
-    return admits(host: parts[3]) && admits(port: UInt16(parts[1]) ?? 0) && admits(subset: parts[2])
+    guard let name = ClusterName(cluster) else { return host == nil && port == nil && subset == nil }
+    return admits(host: name.host) && admits(port: UInt16(name.port) ?? 0) && admits(subset: name.subset)
   }
 }

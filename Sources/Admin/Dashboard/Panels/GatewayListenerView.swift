@@ -78,10 +78,9 @@ extension GatewayListenerView.RouteRow {
   fileprivate mutating func lead(to weighted: [WeightedDestination]) {
     lacksDestination = weighted.contains { $0.cluster == nil }
     destinations = weighted.map { destination in
-      // `outbound|PORT|SUBSET|HOST`
-      let parts = destination.clusterName.split(separator: "|", omittingEmptySubsequences: false)
-      var words = parts.count == 4 ? "\(parts[3]):\(parts[1])" : destination.clusterName
-      if parts.count == 4, !parts[2].isEmpty { words += ", subset \(parts[2])" }
+      let name = ClusterName(destination.clusterName)
+      var words = name.map { "\($0.host):\($0.port)" } ?? destination.clusterName
+      if let subset = name?.subset, !subset.isEmpty { words += ", subset \(subset)" }
       if weighted.count > 1 { words += ", weight \(destination.weight)" }
       return words + (destination.cluster == nil ? " (not found)" : "")
     }

@@ -104,7 +104,7 @@ struct GatewaysPanel {
     return GatewaysView.UDPPort(
       place: listener.place.name, gateways: listener.gateways,
       route: routes.first?.origin.map { "\($0.kind) \($0.namespace)/\($0.name)" },
-      services: destinations.compactMap { $0.clusterName.split(separator: "|").last.map(String.init) },
+      services: destinations.map { ClusterName.host(of: $0.clusterName) },
       problem: failure(of: listener, statuses).map { "not open: \($0)" } ?? lack)
   }
 

@@ -112,10 +112,8 @@ extension ServiceRule {
 }
 
 extension WeightedDestination {
-  /// From `outbound|9080|v1|reviews.default.svc.cluster.local`, whether there is such a cluster or not.
   var target: (port: String, subset: String, host: String) {
-    let parts = clusterName.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
-    return parts.count > 3 ? (parts[1], parts[2], parts[3]) : ("", "", parts.last ?? "")
+    ClusterName(clusterName).map { ($0.port, $0.subset, $0.host) } ?? ("", "", clusterName)
   }
 
   /// This destination's share of a route's requests. A single destination gets all, whatever its weight.

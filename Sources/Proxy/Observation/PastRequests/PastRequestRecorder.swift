@@ -87,8 +87,11 @@ struct PastRequestRecorder {
     if let cluster = exchange.routing.cluster, snapshot.clusters.indices.contains(cluster) {
       return snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
     }
-    let wanted = exchange.wantedCluster.split(separator: "|").last.map(String.init)
-    let host = wanted ?? exchange.head.headers.text(exchange.head.host)
+    if case .noCluster = exchange.routing.plan.outcome {
+      return exchange.intendedService().map(snapshot.name(ofService:)) ?? ""
+    }
+    if case .blackHole = exchange.routing.plan.outcome { return "" }
+    let host = exchange.head.headers.text(exchange.head.host)
     return snapshot.firstService { $0.host == host }.map(snapshot.name(ofService:)) ?? ""
   }
 
