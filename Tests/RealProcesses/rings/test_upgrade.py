@@ -78,3 +78,24 @@ def test_the_upgraded_cluster_is_hardened(mesh_node, mesh):
             assert done.returncode == 0, done.stdout + done.stderr
         assert "The cluster is hardened" in done.stdout
         change_through_each_node(mesh)
+
+
+def test_an_upgraded_node_shuts_another_out_under_a_leader_of_the_last_release(mesh_node, last_release):
+    with ReplaceableMesh(last_release, nodes=len(NODES)) as mesh:
+        mesh.start()
+        eventually(lambda: len(mesh.json("status")["consensus"]["voters"]) == len(NODES), "all nodes vote")
+        leader = eventually(lambda: mesh.json("status")["consensus"].get("leader"), "a leader")
+        upgraded, unwanted = (node for node in NODES if node != leader)
+        mesh.stop_node(upgraded)
+        mesh.install(upgraded, mesh_node)
+        mesh.start_node(upgraded)
+        eventually(lambda: mesh.is_ready(upgraded), "the upgraded node is ready")
+        eventually(lambda: mesh.json("status", node=upgraded)["members"]["alive"] == len(NODES), "it sees the others")
+
+        def authorities(node):
+            return [entry for entry in mesh.json("certificates", node=node) if entry["kind"] == "ca"]
+
+        eventually(lambda: len(authorities(upgraded)) == len(NODES), "each node has its CA")
+        assert "is shut out" in mesh.command("forget", "--force", unwanted, node=upgraded)
+        for node in (upgraded, leader):
+            eventually(lambda node=node: len(authorities(node)) == 2, f"{node} trusts two nodes")
