@@ -28,6 +28,12 @@ FAILING: dict[str, float] = {"flaky": 0.4, "imperfect": 0.03}
 
 def serve(kind: str, address: str, port: str, manner: str) -> None:
     first_call: dict[str, float] = {}
+    numbers = itertools.count(1)
+
+    def fails() -> bool:
+        """Evenly spread. By chance, the few requests of a release could show a much smaller share, and then a good version."""
+        number, share = next(numbers), FAILING.get(manner, 0)
+        return int(number * share) > int((number - 1) * share)
 
     class Page(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -37,7 +43,7 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
             time.sleep(DELAY_SECONDS.get(manner, 0))
             if manner == "cold" and first_call.setdefault("at", time.monotonic()) > time.monotonic() - 60:
                 time.sleep(1)
-            status = 500 if random.random() < FAILING.get(manner, 0) else STATUS.get(manner, 200)
+            status = 500 if fails() else STATUS.get(manner, 200)
             self.send_response(404 if "wp-admin" in self.path else 301 if (manner, self.path) == ("tidied", "/rare") else status)
             self.send_header("content-length", str(len(NAME) + (manner in ("truncated", "stalling"))))
             self.end_headers()
