@@ -132,6 +132,7 @@ def test_calls_to_a_missing_destination_fail_in_the_figures(mesh_node, ready, ca
             lab.spawn(caller, lab.command_line("n1", "run", "--service", caller, "--", "sh", "-c", f"while sleep 0.1; do curl -s app:{APP_PORT}; done"))
         else:
             lab.apply(route(*rules))
+        assert "503" in lab.command("tap", "--service", "app", "--status", "failed", "--count", "1")
         slowly(lambda: rows() == {("error", 100)}, "all rows say that all calls fail", lab)
         assert lab.codes()["top"] == ["missing_destination"]
 
