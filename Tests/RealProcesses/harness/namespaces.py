@@ -11,12 +11,19 @@ from collections.abc import Iterator
 
 CLONE_FS, CLONE_NEWNS, CLONE_NEWNET = 0x200, 0x20000, 0x40000000
 LIBC = ctypes.CDLL(None, use_errno=True)
-MACHINE_NETWORK = os.open("/proc/self/ns/net", os.O_RDONLY)
+MACHINE = {kind: os.open(f"/proc/self/ns/{kind}", os.O_RDONLY) for kind in ("net", "mnt")}
 
 
 def check(result: int) -> None:
     if result != 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def enter(namespace: int, directory: str) -> None:
+    # A thread that shares its root directory with others may not change its mount namespace.
+    check(LIBC.unshare(CLONE_FS))
+    check(LIBC.setns(namespace, 0))
+    os.chdir(directory)
 
 
 @contextlib.contextmanager
@@ -25,11 +32,8 @@ def returning_to_this(kind: str) -> Iterator[None]:
     try:
         yield
     finally:
-        # A thread that shares its root directory with others may not change its mount namespace.
-        check(LIBC.unshare(CLONE_FS))
-        check(LIBC.setns(namespace, 0))
+        enter(namespace, directory)
         os.close(namespace)
-        os.chdir(directory)
 
 
 def obstacle() -> str | None:
@@ -71,10 +75,10 @@ def own_host() -> Iterator[None]:
 
 @contextlib.contextmanager
 def machine_network() -> Iterator[None]:
-    """For downloads."""
-    if os.path.samestat(os.fstat(MACHINE_NETWORK), os.stat("/proc/thread-self/ns/net")):
-        yield
-        return
-    with returning_to_this("net"):
-        check(LIBC.setns(MACHINE_NETWORK, CLONE_NEWNET))
+    """For downloads. The machine's mounts come with it, since a ring may have mounted its own resolv.conf or hosts file."""
+    with contextlib.ExitStack() as entered:
+        for kind, namespace in MACHINE.items():
+            if not os.path.samestat(os.fstat(namespace), os.stat(f"/proc/thread-self/ns/{kind}")):
+                entered.enter_context(returning_to_this(kind))
+                enter(namespace, os.getcwd())
         yield

@@ -1,10 +1,12 @@
 """What rings need before they run: downloads that fail at first, and earlier versions in a clone that lacks them."""
 
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
 
+import namespaces
 import pytest
 from paths import ROOT
 
@@ -36,6 +38,16 @@ def test_a_download_is_tried_three_times(tree, command, failures, status, tries)
     done = subprocess.run(f"scripts/{command}".split(), cwd=tree, env=environment, capture_output=True, text=True)
     assert (done.returncode, (tree / "tries").read_text().count("\n")) == (status, tries), done
     assert ("the mirror is away" in done.stdout) == bool(status)
+
+
+def test_a_download_asks_the_name_server_of_the_machine(own_host, tmp_path):
+    resolver = pathlib.Path("/etc/resolv.conf")
+    usual, directory = resolver.read_text(), os.getcwd()
+    (tmp_path / "own").write_text(own := "nameserver 127.0.0.99\n")
+    subprocess.run(["mount", "--bind", tmp_path / "own", resolver], check=True)
+    with namespaces.machine_network():
+        assert (subprocess.check_output(["cat", resolver], text=True), os.getcwd()) == (usual, directory)
+    assert resolver.read_text() == own
 
 
 def git(folder, *arguments):
