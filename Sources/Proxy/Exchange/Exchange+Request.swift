@@ -318,10 +318,6 @@ extension Exchange {
     if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
     attempt.ticket = ticket
     if routing.facts.hasSession { session.keep(token, at: ticket.key) }
-    let endpoints = snapshot.clusters[cluster].endpoints
-    if state === worker.state, endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key {
-      return endpoints[ticket.index]
-    }
     return worker.clusterManager.endpoint(of: ticket, in: cluster, of: snapshot)
   }
 

@@ -53,12 +53,19 @@ struct ClusterManager {
     snapshot?.clusters.index(named: earlier.clusters.name(cluster), near: cluster)
   }
 
-  /// The endpoint that the balancer has picked. It may be newer than the snapshot of the call, which then has no number for its
-  /// workload. That includes a container that was made anew: it has the same key and another address.
-  func endpoint(of ticket: HostTicket, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
+  /// The endpoint that the balancer has picked.
+  @inline(__always) func endpoint(of ticket: HostTicket, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
     let endpoints = own.clusters[cluster].endpoints
-    let isInPlace = endpoints.indices.contains(ticket.index) && endpoints[ticket.index].key == ticket.key
-    let known = isInPlace ? endpoints[ticket.index] : endpoints.first { $0.key == ticket.key }
+    if snapshot === own, endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key {
+      return endpoints[ticket.index]
+    }
+    return search(for: ticket, in: cluster, of: own)
+  }
+
+  /// The endpoint may be newer than the snapshot of the call, which then has no number for its workload. That includes a
+  /// container that was made anew: it has the same key and another address.
+  private func search(for ticket: HostTicket, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
+    let known = own.clusters[cluster].endpoints.first { $0.key == ticket.key }
     guard let snapshot, snapshot !== own, let index = index(of: cluster, in: own),
       var newer = snapshot.clusters[index].endpoints.first(where: { $0.key == ticket.key }),
       newer.address != known?.address || newer.port != known?.port

@@ -46,7 +46,7 @@ extension ServiceRule {
     switch route.action {
     case .forward(let destinations):
       split = destinations.map { destination in
-        let (_, subset, host) = destination.target
+        let (subset, host) = (ClusterName(destination.clusterName)?.subset ?? "", ClusterName.host(of: destination.clusterName))
         return Part(
           version: subset.isEmpty ? String(host.prefix { $0 != "." }) : subset, percent: destination.percent(of: destinations),
           missing: destination.cluster == nil)
@@ -112,10 +112,6 @@ extension ServiceRule {
 }
 
 extension WeightedDestination {
-  var target: (port: String, subset: String, host: String) {
-    ClusterName(clusterName).map { ($0.port, $0.subset, $0.host) } ?? ("", "", clusterName)
-  }
-
   /// This destination's share of a route's requests. A single destination gets all, whatever its weight.
   func percent(of all: [WeightedDestination]) -> Int {
     let total = all.reduce(0) { $0 + Int($1.weight) }

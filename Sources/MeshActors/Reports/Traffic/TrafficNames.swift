@@ -86,7 +86,8 @@ extension MeshSnapshot {
     for route in tables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).flatMap(\.routes) {
       guard let origin = route.origin, case .forward(let destinations) = route.action else { continue }
       for destination in destinations where destination.cluster == nil {
-        let (port, subset, host) = destination.target
+        let name = ClusterName(destination.clusterName)
+        let (port, subset, host) = (name?.port ?? "", name?.subset ?? "", name?.host ?? destination.clusterName)
         let service = services.first { $0.host == host }
         found.insert(
           MeshHealth.Facts.MissingDestination(
