@@ -17,10 +17,10 @@ public struct ClusterLoad: Hashable, Sendable {
   }
 
   /// Whether one more retry may run. A written budget or `maxRetries` counts every retry, and the budget comes first (Envoy,
-  /// `retry_budget`). Without either, retries of requests that may have been processed are limited to a share of the
-  /// active requests, so they cannot multiply an overload; a request that was never sent adds no load and is not limited.
+  /// `retry_budget`). Without either, retries that add load are limited to a share of the active requests, so they cannot
+  /// multiply an overload.
   public func allowsRetry(
-    isUnsent: Bool, maxRetries: Int?, budget: ConnectionPoolPolicy.RetryBudget? = nil
+    addsLoad: Bool, maxRetries: Int?, budget: ConnectionPoolPolicy.RetryBudget? = nil
   ) -> Bool {
     if let budget {
       let considered = max(recentRequests, activeRequests + pendingRequests)
@@ -28,7 +28,7 @@ public struct ClusterLoad: Hashable, Sendable {
       return activeRetries < max(budget.minConcurrency, Int(share))
     }
     if let maxRetries { return activeRetries < maxRetries }
-    if isUnsent { return true }
+    guard addsLoad else { return true }
     let share = activeRequests * TrafficLimits.retryBudgetPercent / 100
     return activeRetries < max(TrafficLimits.retryConcurrencyMin, share)
   }

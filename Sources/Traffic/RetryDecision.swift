@@ -10,6 +10,8 @@ public enum AttemptOutcome: Hashable, Sendable {
   case notProcessed
   /// The connection or stream ended before response headers. `isRequestSent`: at least one byte may have left.
   case reset(isRequestSent: Bool)
+  /// The whole connection to the endpoint's node ended or fell silent before response headers. The request may have arrived.
+  case nodeLost
   case perTryTimeout
   /// The circuit breaker refused the try.
   case overflow
@@ -116,10 +118,9 @@ public enum RetryDecision: Hashable, Sendable {
     guard input.outcome.isUnsent || input.method.isIdempotent || !policy.isIstioDefault else { return .giveUp(.notIdempotent) }
     guard input.retriesDone < policy.attempts else { return .giveUp(.exhausted) }
     guard input.canReplayBody else { return .giveUp(.bodyNotReplayable) }
-    guard
-      input.load.allowsRetry(
-        isUnsent: input.outcome.isUnsent, maxRetries: input.maxRetries, budget: input.budget)
-    else {
+    // All requests of a lost node fail at once, and other nodes only take over its share of the load.
+    let addsLoad = !input.outcome.isUnsent && input.outcome != .nodeLost
+    guard input.load.allowsRetry(addsLoad: addsLoad, maxRetries: input.maxRetries, budget: input.budget) else {
       return .giveUp(.overBudget)
     }
     // A pause that passes the request's time limit ends with it.
@@ -139,7 +140,7 @@ extension AttemptOutcome {
   public var isUnsent: Bool {
     switch self {
     case .connectFailed, .notProcessed, .reset(isRequestSent: false): true
-    case .reset, .perTryTimeout, .overflow, .response: false
+    case .reset, .nodeLost, .perTryTimeout, .overflow, .response: false
     }
   }
 }
@@ -157,6 +158,8 @@ extension RetryPolicy {
     case .reset(isRequestSent: false):
       return !conditions.isDisjoint(with: anyReset.union([.connectFailure, .resetBeforeRequest]))
     case .reset(isRequestSent: true), .perTryTimeout: return !conditions.isDisjoint(with: anyReset)
+    // Envoy sees a reset. The default adds this case, since it is no fault of the request or the application.
+    case .nodeLost: return isIstioDefault || !conditions.isDisjoint(with: anyReset)
     case .overflow: return false
     case .response(let response): return lists(response)
     }

@@ -1,3 +1,4 @@
+import Dispatch
 import Glibc
 import HTTPCodec
 import Networking
@@ -5,6 +6,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
+import TestSupport
 import Testing
 
 /// Another node that is gone without a word: no reset, no answer, packets into the void.
@@ -14,7 +16,10 @@ import Testing
   /// Carries connections to a port until it is cut; then nothing passes any more, and nobody hears of it.
   private final class Line: Sendable {
     private let isCut = Mutex(false)
+    private let ends = Mutex<[Wire]>([])
     func cut() { isCut.withLock { $0 = true } }
+    /// As the kernel does for a process that is killed.
+    func close() { for end in ends.withLock({ $0 }) { end.closeNow() } }
 
     private func carry(_ from: Wire, _ to: Wire) {
       while true {
@@ -30,6 +35,7 @@ import Testing
 
     func relay(to port: UInt16) -> Origin {
       Origin { _, near in
+        self.ends.withLock { $0.append(near) }
         let far = Wire.connect(port: port)
         Origin.thread { self.carry(far, near) }
         self.carry(near, far)
@@ -37,16 +43,19 @@ import Testing
     }
   }
 
-  @Test func `requests under way on a node that falls silent are answered by another`() async throws {
+  /// Runs `calls` against a node whose service has one endpoint of its own, and one on the node behind the line.
+  private func withTwoNodes<Result: Sendable>(
+    distant: Origin, here: Origin, retry: RetryPolicy? = .istioDefault, calls: @escaping @Sendable (UInt16, Line) -> Result
+  ) async throws -> Result {
     let authority = try MeshHopTests.Authority("n1")
     let bundle = try MeshHopTests.bundle(authority)
-    let (distant, here) = (Origin.text("distant"), Origin.text("here"))
     let server = MeshHopTests.server(distant.port, try authority.identity("reviews", bundle: bundle))
     let far = try ProxyRuntime(workers: 1, serving: server)
     let line = Line()
     let relay = line.relay(to: await far.publish(server).address(of: .meshInbound)?.port ?? 0)
 
     var mesh = TestMesh()
+    mesh.retry = retry
     mesh.workloads.append(TestMesh.facts("reviews-v1", "default", "reviews", node: "n2"))
     let route = Endpoint.MeshRoute(
       address: "127.0.0.1", port: relay.port, serverName: "\(distant.port).reviews-v1.default.workload.mesh",
@@ -58,7 +67,15 @@ import Testing
     client.identities = ProxyIdentities(["default/client@n1": try authority.identity("client", bundle: bundle)])
     let near = try ProxyRuntime(workers: 1, serving: client, seed: 7)
     let port = await near.publish(client).address(of: TestMesh.client)?.port ?? 0
-    let answers = await blocking { () -> [[String]] in
+    let result = await blocking { calls(port, line) }
+    await near.stop()
+    await far.stop()
+    withExtendedLifetime((distant, here, relay)) {}
+    return result
+  }
+
+  @Test func `requests under way on a node that falls silent are answered by another`() async throws {
+    let answers = try await withTwoNodes(distant: .text("distant"), here: .text("here")) { port, line in
       let clients = (0..<8).map { _ in TestClient(port: port) }
       func ask() -> [String] {
         for client in clients { client.wire.send(Self.get) }
@@ -69,7 +86,43 @@ import Testing
       return [Set(before).sorted(), ask(), ask()]
     }
     #expect(answers == [["distant", "here"], Array(repeating: "here", count: 8), Array(repeating: "here", count: 8)])
-    await near.stop()
-    await far.stop()
+  }
+
+  /// Sends requests, and loses the node once its application holds all that went there. Returns how many it held, and how many failed.
+  private func loseNode(
+    holding method: String, silently: Bool, retry: RetryPolicy? = .istioDefault
+  ) async throws -> (held: Int, failed: Int) {
+    let (count, arrivals) = (32, DispatchSemaphore(value: 0))
+    let distant = Origin { origin, wire in
+      origin.record(wire.receive())
+      arrivals.signal()
+      _ = wire.receiveAll()
+    }
+    let here = Origin.serving { _ in
+      arrivals.signal()
+      return HTTPResponse(status: 200, text: "here")
+    }
+    return try await withTwoNodes(distant: distant, here: here, retry: retry) { port, line in
+      let clients = (0..<count).map { _ in TestClient(port: port) }
+      for client in clients { client.wire.send("\(method) / HTTP/1.1\r\nHost: reviews\r\nContent-Length: 0\r\n\r\n") }
+      for _ in clients { _ = arrivals.wait(timeout: .testTimeout) }
+      if silently { line.cut() } else { line.close() }
+      return (distant.requests.count, clients.count { $0.response()?.status != 200 })
+    }
+  }
+
+  @Test(arguments: [true, false])
+  func `idempotent requests that a node was working on when it was lost are answered by another`(silently: Bool) async throws {
+    let (held, failed) = try await loseNode(holding: "GET", silently: silently)
+    #expect(held > 0 && failed == 0)
+  }
+
+  @Test func `a POST that a lost node was working on is not sent again`() async throws {
+    let (held, failed) = try await loseNode(holding: "POST", silently: false)
+    #expect(held > 0 && failed == held)
+  }
+
+  @Test func `without retries a request that a lost node was working on fails`() async throws {
+    #expect(try await loseNode(holding: "GET", silently: false, retry: nil).failed > 0)
   }
 }

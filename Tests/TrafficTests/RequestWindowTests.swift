@@ -40,7 +40,7 @@ import Testing
     for _ in 0..<20 { load.note(budget, at: Self.at(1_000)) }
     for _ in 0..<3 { load.beginRetry() }
     func allows(_ budget: ConnectionPoolPolicy.RetryBudget, at time: Int64) -> Bool {
-      load.current(for: budget, at: Self.at(time)).allowsRetry(isUnsent: false, maxRetries: nil, budget: budget)
+      load.current(for: budget, at: Self.at(time)).allowsRetry(addsLoad: true, maxRetries: nil, budget: budget)
     }
     #expect(allows(budget, at: 2_000))
     load.beginRetry()

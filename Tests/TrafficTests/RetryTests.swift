@@ -41,6 +41,13 @@ func `an application that executed and then reset is not asked twice by default`
   #expect(decide(.istioDefault, .perTryTimeout, method) == .giveUp(.conditionNotListed))
 }
 
+@Test func `an idempotent request of a lost node is retried by default, however many there are`() {
+  #expect(isRetry(decide(.istioDefault, .nodeLost) { $0.load = ClusterLoad(activeRequests: 100, activeRetries: 99) }))
+  #expect(decide(.istioDefault, .nodeLost, .post) == .giveUp(.notIdempotent))
+  #expect(decide(.istioDefault, .nodeLost) { $0.policy?.attempts = 0 } == .giveUp(.noPolicy))
+  #expect(decide(.istioDefault, .nodeLost) { $0.maxRetries = 0 } == .giveUp(.overBudget))
+}
+
 @Test func `a 503 of the application is not retried by default`() {
   #expect(decide(.istioDefault, response(503)) == .giveUp(.conditionNotListed))
 }
@@ -63,7 +70,8 @@ func `an application that executed and then reset is not asked twice by default`
     (.refusedStream, .connectFailed, false), (.grpcCancelled, response(200, grpc: 1), true),
     (.grpcDeadlineExceeded, response(200, grpc: 4), true), (.grpcInternal, response(200, grpc: 13), true),
     (.grpcResourceExhausted, response(200, grpc: 8), true), (.grpcUnavailable, response(200, grpc: 13), false),
-    (.grpcUnavailable, response(503), false),
+    (.grpcUnavailable, response(503), false), (.reset, .nodeLost, true), (.gatewayError, .nodeLost, true),
+    (.connectFailure, .nodeLost, false),
   ] as [(RetryConditions, AttemptOutcome, Bool)])
 func `each word of retryOn names its own outcomes`(conditions: RetryConditions, outcome: AttemptOutcome, expected: Bool) {
   #expect(isRetry(decide(policy(conditions), outcome)) == expected)
@@ -169,7 +177,7 @@ func `each word of retryOn names its own outcomes`(conditions: RetryConditions, 
   let budget = ConnectionPoolPolicy.RetryBudget(percent: 25, minConcurrency: 2)
   func allows(_ retries: Int, of requests: Int, pending: Int = 0) -> Bool {
     ClusterLoad(activeRequests: requests, pendingRequests: pending, activeRetries: retries)
-      .allowsRetry(isUnsent: true, maxRetries: 0, budget: budget)
+      .allowsRetry(addsLoad: false, maxRetries: 0, budget: budget)
   }
   #expect(allows(1, of: 1) && !allows(2, of: 1))
   #expect(allows(24, of: 100) && !allows(25, of: 100))
@@ -209,7 +217,7 @@ func `under the default policy what may have been executed is never sent again`(
     tries: for _ in 0..<20 {
       let outcomes: [(AttemptOutcome, mayHaveRun: Bool)] = [
         (.connectFailed, false), (.notProcessed, false), (.reset(isRequestSent: false), false),
-        (.reset(isRequestSent: true), true), (.perTryTimeout, true),
+        (.reset(isRequestSent: true), true), (.nodeLost, true), (.perTryTimeout, true),
         (.response(AttemptResponse(status: UInt16(400 + generator.index(below: 200)))), true),
         (.response(AttemptResponse(status: 200, grpcStatus: UInt8(generator.index(below: 17)))), true),
       ]

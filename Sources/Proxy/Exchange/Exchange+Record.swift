@@ -75,15 +75,18 @@ extension Exchange {
     switch routing.plan.outcome {
     case .passthrough: return hop(to: nil, head.headers.text(head.host))
     case .blackHole: return hop(to: nil, head.headers.text(head.host), "BlackHoleCluster")
-    case .noCluster: return hop(to: intendedService())
-    default:
-      return hop(
-        to: routing.cluster.flatMap { snapshot.clusters.indices.contains($0) ? snapshot.clusters[$0].service : nil })
+    default: return hop(to: calledService)
     }
   }
 
+  /// The service that the route has chosen, also where its destination is missing.
+  @inline(__always) var calledService: Int? {
+    if case .noCluster = routing.plan.outcome { return intendedService() }
+    return routing.cluster.flatMap { snapshot.clusters.indices.contains($0) ? snapshot.clusters[$0].service : nil }
+  }
+
   /// The service that a missing destination names, or else the one that the workload has called.
-  @inline(never) func intendedService() -> Int? {
+  @inline(never) private func intendedService() -> Int? {
     if let named = worker.intendedServices.service(ofCluster: wantedCluster, in: state) { return named }
     guard !isGateway, let route = routing.plan.route, let table = routeTable else { return nil }
     return worker.intendedServices.service(

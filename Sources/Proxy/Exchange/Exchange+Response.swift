@@ -245,7 +245,7 @@ extension Exchange: UpstreamObserver {
       info.transportFailure = Self.text(why)
       outcome = .connectFailed
     case .notProcessed: outcome = .notProcessed
-    case .closed, .reset: outcome = .reset(isRequestSent: failure.isSent)
+    case .closed, .reset: outcome = failure.isNodeLost && failure.isSent ? .nodeLost : .reset(isRequestSent: failure.isSent)
     case .malformed: outcome = .response(AttemptResponse(status: 502))
     }
     switch failure.reason {

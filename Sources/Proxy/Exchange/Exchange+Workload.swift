@@ -84,7 +84,7 @@ extension Exchange {
     switch outcome {
     case .notProcessed: return nil
     case .connectFailed: (status, flags) = (503, .upstreamConnectionFailure)
-    case .reset: (status, flags) = (503, .upstreamConnectionTermination)
+    case .reset, .nodeLost: (status, flags) = (503, .upstreamConnectionTermination)
     case .overflow: (status, flags) = (503, .upstreamOverflow)
     case .perTryTimeout: (status, flags) = (0, .downstreamConnectionTermination)
     case .response(let response):

@@ -232,9 +232,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
         failure = UpstreamFailure(connectionEnd.reason, isSent: false)
       } else {
         if !end.isNotProcessed, end.refusal == nil { failure.reason = connectionEnd.reason }
-        failure.isStale = connectionEnd.lastReceived < openedAt
-        failure.isSilent = connectionEnd.isSilent
-        failure.isBetweenSites = connection.route != nil
+        describe(connectionEnd, in: &failure)
       }
     }
     fail(failure)
@@ -245,10 +243,16 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     guard let stream, !hasEnded else { return }
     session.reset(stream, .cancel)
     var failure = UpstreamFailure(end.reason)
-    failure.isStale = end.lastReceived < openedAt
-    failure.isBetweenSites = connection.route != nil
-    failure.isSilent = end.isSilent && !failure.isBetweenSites
+    describe(end, in: &failure)
+    if failure.isBetweenSites { failure.isSilent = false }
     fail(failure)
+  }
+
+  private func describe(_ end: HTTP2UpstreamConnection.End, in failure: inout UpstreamFailure) {
+    failure.isStale = end.lastReceived < openedAt
+    failure.isSilent = end.isSilent
+    failure.isBetweenSites = connection.route != nil
+    failure.isNodeLost = connection.isMesh && connection.route == nil
   }
 
   func fail(_ failure: UpstreamFailure) {

@@ -24,7 +24,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   let key: UpstreamKey
   let session: HTTP2Session
   private let terms: UpstreamTerms
-  private let isMesh: Bool
+  let isMesh: Bool
   private var phase = Phase.connecting
   private var stream: ByteStream
   private var registration: Registration?

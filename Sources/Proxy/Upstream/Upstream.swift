@@ -82,6 +82,8 @@ struct UpstreamFailure: Equatable {
   var isSilent = false
   /// The whole connection to another site has ended, which is more often a border's doing than the endpoint's.
   var isBetweenSites: Bool = false
+  /// The whole connection to another node of this site has ended or is silent.
+  var isNodeLost: Bool = false
 
   init(_ reason: Reason, isSent: Bool = true, isStale: Bool = false) {
     self.reason = reason

@@ -84,13 +84,8 @@ struct PastRequestRecorder {
   /// Also the name of a service that could not be called.
   private var serviceName: String {
     if let inbound = exchange.peers.inbound { return inbound.service.map(snapshot.name(ofService:)) ?? "" }
-    if let cluster = exchange.routing.cluster, snapshot.clusters.indices.contains(cluster) {
-      return snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
-    }
-    if case .noCluster = exchange.routing.plan.outcome {
-      return exchange.intendedService().map(snapshot.name(ofService:)) ?? ""
-    }
-    if case .blackHole = exchange.routing.plan.outcome { return "" }
+    if let service = exchange.calledService { return snapshot.name(ofService: service) }
+    guard exchange.routing.cluster == nil, exchange.routing.plan.outcome != .blackHole else { return "" }
     let host = exchange.head.headers.text(exchange.head.host)
     return snapshot.firstService { $0.host == host }.map(snapshot.name(ofService:)) ?? ""
   }
@@ -190,6 +185,7 @@ struct PastRequestRecorder {
       case .connectFailed: exchange.info.transportFailure.replacing("_", with: " ")
       case .notProcessed: "the workload had left its node"
       case .reset: "the connection was closed before an answer"
+      case .nodeLost: "the connection to its node was lost before an answer"
       case .perTryTimeout: "no answer within the time of one try"
       case .overflow: "too many requests were under way"
       case .response(let response): "answered \(response.status)"

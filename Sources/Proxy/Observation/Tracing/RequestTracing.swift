@@ -122,7 +122,7 @@ struct RequestTracing {
     case .connectFailed: endAttemptSpan(status: 503, .upstreamConnectionFailure)
     case .overflow: endAttemptSpan(status: 503, .upstreamOverflow)
     case .perTryTimeout: endAttemptSpan(status: 504, .upstreamRequestTimeout)
-    case .notProcessed, .reset: endAttemptSpan(status: 503, .upstreamRemoteReset)
+    case .notProcessed, .reset, .nodeLost: endAttemptSpan(status: 503, .upstreamRemoteReset)
     }
   }
 
