@@ -18,6 +18,14 @@ import Testing
     private let isCut = Mutex(false)
     private let ends = Mutex<[Wire]>([])
     func cut() { isCut.withLock { $0 = true } }
+    /// Whether the caller's node has reset its connections. After an orderly close its kernel would go on sending.
+    var isReset: Bool {
+      ends.withLock { $0 }.allSatisfy { end in
+        var hangUp = pollfd(fd: end.descriptor, events: 0, revents: 0)
+        return poll(&hangUp, 1, 60_000) > 0
+      }
+    }
+
     /// As the kernel does for a process that is killed.
     func close() { for end in ends.withLock({ $0 }) { end.closeNow() } }
 
@@ -75,7 +83,7 @@ import Testing
   }
 
   @Test func `requests under way on a node that falls silent are answered by another`() async throws {
-    let answers = try await withTwoNodes(distant: .text("distant"), here: .text("here")) { port, line in
+    let (answers, isReset) = try await withTwoNodes(distant: .text("distant"), here: .text("here")) { port, line in
       let clients = (0..<8).map { _ in TestClient(port: port) }
       func ask() -> [String] {
         for client in clients { client.wire.send(Self.get) }
@@ -83,9 +91,10 @@ import Testing
       }
       let before = ask() + ask()
       line.cut()
-      return [Set(before).sorted(), ask(), ask()]
+      return ([Set(before).sorted(), ask(), ask()], line.isReset)
     }
     #expect(answers == [["distant", "here"], Array(repeating: "here", count: 8), Array(repeating: "here", count: 8)])
+    #expect(isReset)
   }
 
   /// Sends requests, and loses the node once its application holds all that went there. Returns how many it held, and how many failed.

@@ -153,6 +153,12 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
     owner.carrier(self, lost: reason)
   }
 
+  /// Like `close`, but the kernel drops what the peer has not taken, which it would otherwise deliver for minutes.
+  func reset() {
+    if !isClosed { stream.resetOnClose() }
+    close()
+  }
+
   /// Ends the connection. The owner is not told.
   func close() {
     guard !isClosed else { return }

@@ -321,7 +321,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func missed(_ ping: SilenceWatch.Ping) {
     let requests = requests
     let awaiting = requests.filter { route == nil ? !$0.isEstablishedTunnel : $0.canBeSentAgain }
-    guard isMesh, !ping.isKeepAlive, awaiting.count < requests.count else { return lose(.reset, isSilent: true) }
+    guard isMesh, !ping.isKeepAlive, awaiting.count < requests.count else { return giveUp() }
     isUnresponsive = true
     silence.forgetPing()
     for request in awaiting { request.abandon(End(reason: .reset, lastReceived: silence.heardAt, isSilent: true)) }
@@ -340,9 +340,10 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     close(reason, isSilent: isSilent)
   }
 
-  private func lose(_ reason: UpstreamFailure.Reason, isSilent: Bool) {
-    carrier?.close()
-    failed(reason, isSilent: isSilent)
+  /// The peer is silent. Its requests fail or go elsewhere, so they must not reach it when it returns.
+  private func giveUp() {
+    carrier?.reset()
+    failed(.reset, isSilent: true)
   }
 
   private func close(_ reason: UpstreamFailure.Reason, isSilent: Bool) {
