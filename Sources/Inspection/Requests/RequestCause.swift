@@ -296,6 +296,12 @@ private struct CauseWords {
           + " If it is an old server that ends lines with a bare LF, give its workload `--legacy-http`."
       )
     }
+    if request.has("UC", "UR"), request.isNodeLost == true {
+      return (
+        .cutOff, "The connection to the node of \(workload) was lost before the answer was whole.",
+        "mesh-node members shows the node's state. The application may have carried out the request."
+      )
+    }
     if request.has("UC", "UR") {
       return (
         .cutOff, "\(workload) closed the connection before its answer was whole.",

@@ -187,6 +187,7 @@ extension Exchange: UpstreamObserver {
   func upstreamFailed(_ failure: UpstreamFailure) {
     attempt.upstream = nil
     attempt.isReady = false
+    info.isNodeLost = failure.isNodeLost
     if failure.isSilent, attempt.isCounted, let ticket = attempt.ticket {
       routing.clusterState?.balancer.report(.connectFailed, ticket, now: now)
     }

@@ -178,6 +178,8 @@ extension Exchange {
     var flags: ResponseFlags = []
     var details = ""
     var transportFailure = ""
+    /// Of the latest attempt that failed.
+    var isNodeLost: Bool = false
     var requestBodyBytes: UInt64 = 0
     var responseBodyBytes: UInt64 = 0
     var responseHeadBytes: UInt64 = 0
