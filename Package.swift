@@ -51,8 +51,8 @@ let re2: LinkerSetting = {
   return .linkedLibrary(hasArchive && header?.contains("absl/") == false ? ":libre2.a" : "re2")
 }()
 
-func systemLibrary(_ name: String, pkgConfig: String, apt: String) -> Target {
-  .systemLibrary(name: name, path: "Sources/Systems/\(name)", pkgConfig: pkgConfig, providers: [.apt([apt])])
+func systemLibrary(_ name: String, pkgConfig: String, apt: String, dnf: String) -> Target {
+  .systemLibrary(name: name, path: "Sources/Systems/\(name)", pkgConfig: pkgConfig, providers: [.apt([apt]), .yum([dnf])])
 }
 
 /// The demo's configuration, which `mesh-node demo` writes where there is none.
@@ -74,12 +74,10 @@ let package = Package(
     .target(name: "COlderGlibc", path: "Sources/Systems/COlderGlibc"),
     .target(name: "CLua", path: "Sources/Systems/CLua"),
     .target(name: "CRE2", path: "Sources/Systems/CRE2", linkerSettings: [re2]),
-    systemLibrary("COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
-    // Only for the fuzz targets that compare our HTTP/2 with it.
-    systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
-    systemLibrary("CAres", pkgConfig: "libcares", apt: "libc-ares-dev"),
-    systemLibrary("CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev"),
-    systemLibrary("CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
+    systemLibrary("COpenSSL", pkgConfig: "openssl", apt: "libssl-dev", dnf: "openssl-devel"),
+    systemLibrary("CAres", pkgConfig: "libcares", apt: "libc-ares-dev", dnf: "c-ares-devel"),
+    systemLibrary("CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev", dnf: "sqlite-devel"),
+    systemLibrary("CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev", dnf: "libyaml-devel"),
 
     // Pure cores.
     .target(name: "Primitives", swiftSettings: pure),
@@ -319,16 +317,26 @@ let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
   "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials", "ACME", "Sites",
-  "Controllers", "Problems", "CNGHTTP2",
+  "Controllers", "Problems",
 ]
-if Context.environment["MESH_FUZZING"] == nil {
+let hasFuzzer = Context.environment["MESH_FUZZING"] != nil
+let fuzzTargets: Target =
+  hasFuzzer
+  ? .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict)
+  : .testTarget(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict)
+package.targets.append(fuzzTargets)
+if hasFuzzer {
   package.targets.append(
-    .testTarget(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict))
+    .executableTarget(name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Runner", swiftSettings: strict))
+}
+
+// Two fuzz targets compare our HTTP/2 with nghttp2. `scripts/compile` looks for its header, since SwiftPM caches what this file finds.
+if Context.environment["MESH_WITHOUT_NGHTTP2"] == nil {
+  package.targets.append(systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev", dnf: "libnghttp2-devel"))
+  fuzzTargets.dependencies.append("CNGHTTP2")
+  fuzzTargets.swiftSettings?.append(.define("NGHTTP2"))
 } else {
-  package.targets += [
-    .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict),
-    .executableTarget(name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Runner", swiftSettings: strict),
-  ]
+  fuzzTargets.exclude = ["Differential"]
 }
 
 // `make unit` names test targets in MESH_SUITES. SwiftPM links all test targets into one bundle, so the others have to leave the package.

@@ -16,6 +16,12 @@ import Testing
     }
   }
 
+  @Test(.enabled(if: FuzzTarget(rawValue: "http2-differential") != nil, "nghttp2's headers are missing"))
+  func `Every folder of the corpus has its target`() throws {
+    let folders = try FileManager.default.contentsOfDirectory(atPath: Self.corpus.path)
+    #expect(Set(folders) == Set(FuzzTarget.allCases.map(\.rawValue)))
+  }
+
   @Test(arguments: FuzzTarget.allCases) func `The corpus breaks no promise`(_ target: FuzzTarget) throws {
     let inputs = try inputs(target)
     #expect(!inputs.isEmpty)

@@ -27,6 +27,8 @@ GROUPS: tuple[Group, ...] = (
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),
     Group("clients", ("clients", "shared_limit"), ("--large=500000000", "--calls=1000"), lanes=2, modules=("grpc", "websockets"),
           tools=("unpacked-nginx", "wrk")),
+    Group("debian-13", ("build_debian_13",)),
+    Group("debian-testing", ("build_debian_testing",)),
     Group("engines", ("engines",)),
     Group("envoy-policies", ("xds_authorization",)),
     Group("front-door", ("front_door", "moving_address_figures", "login_life", "egress", "guarded_servers"), ("--trials=1", "--seed=1"),

@@ -22,7 +22,7 @@ final class DNSChannel: EventHandler {
 
   init(loop: EventLoop, _ source: DNSServers) throws(SystemError) {
     self.loop = loop
-    guard ares_library_init(ARES_LIB_INIT_ALL) == ARES_SUCCESS else {
+    guard cares_succeeded(ares_library_init(ARES_LIB_INIT_ALL)) else {
       throw SystemError("start the resolver", code: ENOMEM)
     }
     var options = ares_options()
@@ -42,10 +42,10 @@ final class DNSChannel: EventHandler {
       options.udp_port = port
       mask |= ARES_OPT_RESOLVCONF | ARES_OPT_UDP_PORT
     }
-    guard ares_init_options(&channel, &options, Int32(mask)) == ARES_SUCCESS else {
+    guard cares_succeeded(ares_init_options(&channel, &options, Int32(mask))) else {
       throw SystemError("read the resolver's settings", code: EINVAL)
     }
-    if case .listed(let servers) = source, ares_set_servers_ports_csv(channel, servers) != ARES_SUCCESS {
+    if case .listed(let servers) = source, !cares_succeeded(ares_set_servers_ports_csv(channel, servers)) {
       throw SystemError("use the name servers \(servers)", code: EINVAL)
     }
   }
@@ -83,7 +83,7 @@ final class DNSChannel: EventHandler {
       { data, status, _, result in
         defer { if let result { ares_freeaddrinfo(result) } }
         guard let query = Query.of(data) else { return }
-        if status == ARES_ENOTFOUND || status == ARES_ENODATA { return query.channel.confirm(query) }
+        if cares_is_denied(status) { return query.channel.confirm(query) }
         query.channel.end(query, with: result.map(DNSChannel.answer) ?? DNSAnswer())
       }, Unmanaged.passRetained(Query(self, name, answer)).toOpaque())
     keepTime()
@@ -104,7 +104,7 @@ final class DNSChannel: EventHandler {
         channel, query.name, isV6,
         { data, status, _, bytes, count in
           guard let query = Query.of(data) else { return }
-          let isDenied = status == ARES_ENOTFOUND || status == ARES_ENODATA
+          let isDenied = cares_is_denied(status)
           query.channel.confirmed(query, isDenied, seconds: isDenied ? cares_negative_seconds(bytes, count) : -1)
         }, Unmanaged.passRetained(query).toOpaque())
     }

@@ -4,6 +4,14 @@
 
 #include <ares.h>
 #include <arpa/nameser.h>
+#include <stdbool.h>
+
+// Since c-ares 1.21 the status codes are an enum, which Swift cannot compare with the `int` that the functions return.
+
+static inline bool cares_succeeded(int status) { return status == ARES_SUCCESS; }
+
+/// Whether the name does not exist, or has no address of the family that was asked for.
+static inline bool cares_is_denied(int status) { return status == ARES_ENOTFOUND || status == ARES_ENODATA; }
 
 /// Asks for the addresses of one family of exactly this name. Newer versions of c-ares prefer a call that older ones lack.
 static inline void cares_query(ares_channel channel, const char *name, int is_v6, ares_callback answered, void *argument) {

@@ -13,6 +13,7 @@ struct cre2_pattern {
 
 namespace {
 
+/// Also stands in for `substr`: in newer versions of RE2 that may throw, and would need Abseil's libraries beside RE2's.
 re2::StringPiece piece(const uint8_t *bytes, size_t length) {
   return re2::StringPiece(length == 0 ? "" : reinterpret_cast<const char *>(bytes), length);
 }
@@ -45,7 +46,7 @@ struct Output {
       const bool is_escaped = substitution[at] == '\\' && at + 1 < substitution.size();
       if (is_escaped) at++;
       const bool is_group = is_escaped && substitution[at] >= '0' && substitution[at] <= '9';
-      if (!append(is_group ? groups[substitution[at] - '0'] : substitution.substr(at, 1))) return false;
+      if (!append(is_group ? groups[substitution[at] - '0'] : re2::StringPiece(substitution.data() + at, 1))) return false;
     }
     return true;
   }
@@ -96,11 +97,11 @@ extern "C" ptrdiff_t cre2_replace(const cre2_pattern *pattern, const uint8_t *te
       do from++; while (from < length && (text[from] & 0xC0) == 0x80);
       continue;
     }
-    if (!out.append(input.substr(copied, start - copied)) || !out.substitute(substitution, groups)) return -1;
+    if (!out.append(piece(text + copied, start - copied)) || !out.substitute(substitution, groups)) return -1;
     from = copied = start + groups[0].size();
     follows_match = true;
   }
-  return out.append(input.substr(copied)) ? static_cast<ptrdiff_t>(out.count) : -1;
+  return out.append(piece(text + copied, length - copied)) ? static_cast<ptrdiff_t>(out.count) : -1;
 }
 
 extern "C" bool cre2_check_rewrite(const cre2_pattern *pattern, const uint8_t *rewrite, size_t rewrite_length, char *error,

@@ -29,9 +29,11 @@ extension Command {
     switch (operands.first, operands.count) {
     case ("install", 1):
       let hasDocker = ContainerRuntime.hasEngine
+      let unsupported = ContainerRuntime.unsupportedEngine
       guard hasDocker || PodmanHook.hasEngine else {
-        throw CommandFailure("docker.service does not run here, and podman is not installed")
+        throw CommandFailure(unsupported ?? "docker.service does not run here, and podman is not installed")
       }
+      if let unsupported { lines.append(unsupported) }
       if hasDocker { lines += try await ContainerRuntime().install(isDryRun: isDryRun) }
       if PodmanHook.hasEngine { lines += try PodmanHook.install(isDryRun: isDryRun) }
     case ("remove", 1):

@@ -22,8 +22,10 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case http2Server = "http2-server"
   case http2Client = "http2-client"
   case http2Fields = "http2-fields"
-  case http2Differential = "http2-differential"
-  case hpackDifferential = "hpack-differential"
+  #if NGHTTP2
+    case http2Differential = "http2-differential"
+    case hpackDifferential = "hpack-differential"
+  #endif
   case clientHello = "client-hello"
   case proxyProtocol = "proxy-protocol"
   case path
@@ -104,8 +106,10 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .http2Server: fuzzServer(bytes)
     case .http2Client: fuzzClient(bytes)
     case .http2Fields: fuzzFields(bytes)
-    case .http2Differential: fuzzSessionBesideNGHTTP2(bytes)
-    case .hpackDifferential: fuzzHPACKBesideNGHTTP2(bytes)
+    #if NGHTTP2
+      case .http2Differential: fuzzSessionBesideNGHTTP2(bytes)
+      case .hpackDifferential: fuzzHPACKBesideNGHTTP2(bytes)
+    #endif
     case .clientHello: fuzzClientHello(bytes)
     case .proxyProtocol: fuzzProxyProtocol(bytes)
     case .path: fuzzPath(bytes)

@@ -82,6 +82,14 @@ def test_check_looks_a_name_up(hosts):
     assert "shop.example does not resolve" in refusal(hosts[0], "mesh-node check --resolve shop.example")
 
 
+def test_container_runtime_names_dockers_snap(hosts):
+    assert "docker.service does not run" in refusal(hosts[0], "mesh-node container-runtime install")
+    hosts[0].run("systemd-run --unit snap.docker.dockerd.service sleep infinity")
+    said = refusal(hosts[0], "mesh-node container-runtime install")
+    hosts[0].run("systemctl stop snap.docker.dockerd.service")
+    assert "Docker runs as a snap" in said
+
+
 def test_bootstrap(hosts):
     assert "sudo" in refusal(hosts[0], f"runuser -u nobody -- mesh-node bootstrap shop --address {GATEWAY}")
     assert "no address of this host" in refusal(hosts[0], f"mesh-node bootstrap typo --address {NETWORK}.99")

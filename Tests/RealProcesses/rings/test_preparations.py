@@ -40,6 +40,27 @@ def test_a_download_is_tried_three_times(tree, command, failures, status, tries)
     assert ("the mirror is away" in done.stdout) == bool(status)
 
 
+@pytest.mark.parametrize(("managers", "status", "said"), [
+    (["apt-get", "dnf"], 0, "apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends --no-upgrade libre2-dev libc-ares-dev"),
+    (["dnf"], 0, "dnf install -y -q --setopt=install_weak_deps=False re2-devel c-ares-devel"),
+    ([], 1, "Debian calls the packages libre2-dev libc-ares-dev, and Fedora calls them re2-devel c-ares-devel."),
+], ids=["apt", "dnf", "neither"])
+def test_the_libraries_that_are_missing_are_installed_or_named(tree, managers, status, said):
+    (tree / "openssl").mkdir()
+    for header in ("openssl/ssl.h", "sqlite3.h", "yaml.h"):
+        (tree / header).touch()
+    for name in ("bash", "sh", "env", "id", "dirname"):
+        (tree / name).symlink_to(shutil.which(name))
+    for name, text in {"sudo": 'exec "$@"', **{manager: f'echo {manager} "$@" >>calls' for manager in managers}}.items():
+        (tree / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tree / name).chmod(0o755)
+    (tree / "calls").touch()
+    done = subprocess.run(["scripts/install-libraries"], cwd=tree, env={"PATH": str(tree), "MESH_INCLUDE_PATH": str(tree)},
+                          capture_output=True, text=True)
+    assert done.returncode == status, done
+    assert said in (tree / "calls").read_text() + done.stderr
+
+
 def test_a_download_asks_the_name_server_of_the_machine(own_host, tmp_path):
     resolver = pathlib.Path("/etc/resolv.conf")
     usual, directory = resolver.read_text(), os.getcwd()

@@ -12,8 +12,17 @@ struct ContainerRuntime {
 
   private let engine: ContainerEngine = .docker
 
-  static var hasEngine: Bool {
-    Systemctl.isRunning && (try? Systemctl.property("ActiveState", of: "docker.service")) == "active"
+  /// What to say of a Docker for which no runtime can be set up; nil where none runs.
+  static var unsupportedEngine: String? {
+    guard isActive("snap.docker.dockerd.service") else { return nil }
+    return "Docker runs as a snap here, whose confinement hides the runtime from it, so its containers are captured a moment "
+      + "after their start; to capture them before, replace the snap by the package docker.io or docker-ce"
+  }
+
+  static var hasEngine: Bool { isActive("docker.service") }
+
+  private static func isActive(_ unit: String) -> Bool {
+    Systemctl.isRunning && (try? Systemctl.property("ActiveState", of: unit)) == "active"
   }
 
   private static func script(_ program: String) -> String {

@@ -1,0 +1,7 @@
+"""On a bare Debian 13, the demo installs its libraries, builds, and passes its tour."""
+
+from build_root import BuildRoot
+
+
+def test_the_demo(tmp_path):
+    BuildRoot(tmp_path).check_the_demo()
