@@ -224,7 +224,8 @@ let package = Package(
     .testTarget(
       name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
       swiftSettings: strict),
-    .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives"], swiftSettings: strict),
+    .testTarget(
+      name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives", "TestSupport"], swiftSettings: strict),
     .testTarget(
       name: "KubernetesAPITests",
       dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
@@ -244,7 +245,9 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
     .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives"], swiftSettings: strict),
+    .testTarget(
+      name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
+      swiftSettings: strict),
     .testTarget(
       name: "MeshCompilerTests", dependencies: ["MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
       swiftSettings: strict),
@@ -252,7 +255,7 @@ let package = Package(
       name: "TrafficTests",
       dependencies: [
         "Traffic", "Protobuf", "JOSE", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Telemetry",
-        "Simulation", "Inspection",
+        "Simulation", "Inspection", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(
@@ -306,7 +309,7 @@ let package = Package(
       ],
       swiftSettings: strict),
     .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "TidyTests", dependencies: ["Problems"], swiftSettings: strict),
+    .testTarget(name: "TidyTests", dependencies: ["Problems", "TestSupport"], swiftSettings: strict),
   ],
   swiftLanguageModes: [.v6]
 )

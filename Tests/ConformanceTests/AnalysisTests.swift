@@ -1,6 +1,7 @@
 import FoundationEssentials
 import MeshObjects
 import Networking
+import TestSupport
 import Testing
 
 /// Istio's own cases for `analyze`: each runs one analyzer over files and names the codes and objects it must report.
@@ -20,14 +21,7 @@ import Testing
     let expected: [Message]
   }
 
-  private static let folder: String? = {
-    let named = ProcessInfo.processInfo.environment["MESH_CONFORMANCE"]
-    let here = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().path
-    let beside = here.components(separatedBy: "/Tests/").first.map { "\($0)/../shared/conformance" }
-    return [named, beside].compactMap { $0 }.map { "\($0)/istio/analysis" }.first {
-      FileManager.default.fileExists(atPath: "\($0)/cases.json")
-    }
-  }()
+  private static let folder: String? = Repository.conformanceData("istio/analysis", having: "cases.json")
 
   @Test(.enabled(if: folder != nil, "no conformance data: set MESH_CONFORMANCE to its folder"))
   func `each case gives exactly the expected codes, levels and objects`() throws {

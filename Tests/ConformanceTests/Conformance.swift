@@ -1,18 +1,10 @@
-import FoundationEssentials
 import Glibc
 import TestSupport
 
 /// Where Istio's files and the programs under test are, and what of them this machine can run.
 enum Conformance {
   /// The folder of Istio's Bookinfo sample, where it is present.
-  static let bookinfo: String? = {
-    let named = ProcessInfo.processInfo.environment["MESH_CONFORMANCE"]
-    let here = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().path
-    let beside = here.components(separatedBy: "/Tests/").first.map { "\($0)/../shared/conformance" }
-    return [named, beside].compactMap { $0 }.map { "\($0)/istio/bookinfo" }.first {
-      FileManager.default.fileExists(atPath: "\($0)/networking")
-    }
-  }()
+  static let bookinfo: String? = Repository.conformanceData("istio/bookinfo", having: "networking")
 
   /// Why nothing here can run; nil when it can.
   static let obstacle: String? = {

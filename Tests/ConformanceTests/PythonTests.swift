@@ -6,9 +6,7 @@ import Testing
 /// `scripts/find-python`: tests run with the Python that their modules were installed for.
 @Suite struct PythonTests {
   private let folder = "\(FileManager.default.temporaryDirectory.path)/find-python-\(UInt32.random(in: .min ... .max))"
-  private static let script =
-    URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().path
-    .components(separatedBy: "/Tests/")[0] + "/scripts/find-python"
+  private static let script = Repository.path("scripts/find-python")
   /// A module that no Python has.
   private static let module = "module_of_this_test"
 

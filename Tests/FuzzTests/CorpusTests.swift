@@ -2,12 +2,12 @@ import FoundationEssentials
 import FuzzTargets
 import Glibc
 import Primitives
+import TestSupport
 import Testing
 
 /// Every input that fuzzing ever found worth keeping, and some noise around it, without a fuzzer.
 @Suite struct CorpusTests {
-  private static let corpus = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-    .appending(path: "Fuzz/Corpus")
+  private static let corpus = Repository.root.appending(path: "Tests/Fuzz/Corpus")
 
   private func inputs(_ target: FuzzTarget) throws -> [(name: String, bytes: [UInt8])] {
     let folder = Self.corpus.appending(path: target.rawValue).path
@@ -51,7 +51,7 @@ import Testing
     var mutator = Mutator(
       corpus: corpus, random: SeededGenerator(seed: environment["MESH_FUZZ_SEED"].flatMap { UInt64($0) } ?? 1))
     // A broken promise ends the process, so a long run keeps the input that it is about to try.
-    let kept = Self.corpus.appending(path: "../../../.build/fuzz-input").standardized
+    let kept = Repository.root.appending(path: ".build/fuzz-input")
     for _ in 0..<(runs ?? (target == .configuration ? 40 : 200)) {
       let input = mutator.next()
       if runs != nil { try Data(input).write(to: kept) }

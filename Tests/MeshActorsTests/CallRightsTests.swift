@@ -3,6 +3,7 @@ import Consensus
 import FoundationEssentials
 import Networking
 import Primitives
+import TestSupport
 import Testing
 import Transport
 
@@ -16,7 +17,7 @@ import Transport
 
   /// Every `distributed func` of the sources, as `Actor.function`.
   private func declaredCalls() throws -> [String] {
-    let sources = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/") + "/Sources"
+    let sources = Repository.path("Sources")
     return try FileManager.default.subpathsOfDirectory(atPath: sources).filter { $0.hasSuffix("Actor.swift") }.flatMap { path in
       var actor: Substring = ""
       return try String(contentsOfFile: "\(sources)/\(path)", encoding: .utf8).split(separator: "\n").compactMap { line in

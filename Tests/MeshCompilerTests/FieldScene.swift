@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -11,15 +12,12 @@ struct FieldScene {
   let name: String
   let documents: [YAMLNode]
 
-  static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-    .deletingLastPathComponent()
-
   static func text(of path: String) throws -> String {
-    String(decoding: try Data(contentsOf: root.appending(path: path)), as: UTF8.self)
+    String(decoding: try Data(contentsOf: Repository.root.appending(path: path)), as: UTF8.self)
   }
 
   static func all() throws -> [FieldScene] {
-    try FileManager.default.contentsOfDirectory(atPath: root.appending(path: "Tests/Fields").path).sorted()
+    try FileManager.default.contentsOfDirectory(atPath: Repository.path("Tests/Fields")).sorted()
       .filter { $0 != "surroundings.yaml" }.flatMap { try text(of: "Tests/Fields/\($0)").split(separator: "# Scene: ") }
       .map { part in
         let (documents, error) = YAMLParser.parse(Array(part.drop { $0 != "\n" }.utf8))

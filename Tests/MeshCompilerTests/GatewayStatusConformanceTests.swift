@@ -1,4 +1,5 @@
 import FoundationEssentials
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -7,14 +8,7 @@ import Testing
 
 /// Status checks of the Gateway API's own conformance suite, where its data is present.
 private enum GatewayCases {
-  static let root: String? = {
-    let named = ProcessInfo.processInfo.environment["MESH_CONFORMANCE"]
-    let here = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().path
-    let beside = here.components(separatedBy: "/Tests/").first.map { "\($0)/../shared/conformance" }
-    return [named, beside].compactMap { $0 }.map { "\($0)/gateway-api" }.first {
-      FileManager.default.fileExists(atPath: "\($0)/cases.json")
-    }
-  }()
+  static let root: String? = Repository.conformanceData("gateway-api", having: "cases.json")
 
   /// Of the gateway.
   static let address = "127.0.0.1"

@@ -1,21 +1,17 @@
 import FoundationEssentials
+import TestSupport
 import Testing
 
 @testable import MeshObjects
 
 /// Istio's own files, where the conformance data is present.
 private enum Conformance {
-  static let root: String? = {
-    let named = ProcessInfo.processInfo.environment["MESH_CONFORMANCE"]
-    let here = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().path
-    let beside = here.components(separatedBy: "/Tests/").first.map { "\($0)/../shared/conformance" }
-    return [named, beside].compactMap { $0 }.first { FileManager.default.fileExists(atPath: "\($0)/istio") }
-  }()
+  static let root: String? = Repository.conformanceData("istio")
 
   /// YAML files below a folder, sorted.
   static func files(_ folder: String) -> [String] {
     guard let root else { return [] }
-    let base = "\(root)/istio/\(folder)"
+    let base = "\(root)/\(folder)"
     let names = (try? FileManager.default.subpathsOfDirectory(atPath: base)) ?? []
     return names.filter { $0.hasSuffix(".yaml") }.sorted().map { "\(base)/\($0)" }
   }
@@ -25,7 +21,7 @@ private enum Conformance {
   }
 }
 
-@Suite(.enabled(if: Conformance.root != nil, "no conformance data (shared/conformance not found)"))
+@Suite(.enabled(if: Conformance.root != nil, "no conformance data (istio not found)"))
 struct ConformanceTests {
   @Test(arguments: ["bookinfo", "samples"])
   func `every sample file is accepted unmodified`(folder: String) throws {

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import TestSupport
 import Testing
 
 @testable import MeshObjects
@@ -6,9 +7,7 @@ import Testing
 /// The configuration that ships with the demo.
 @Suite struct DemoConfigurationTests {
   private func sources(_ folder: String) throws -> [ConfigSource] {
-    let here = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-    let root = here.deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent().path
-    let base = "\(root)/Sources/BookinfoDemo/Config\(folder)"
+    let base = Repository.path("Sources/BookinfoDemo/Config\(folder)")
     let names = try FileManager.default.contentsOfDirectory(atPath: base).filter { $0.hasSuffix(".yaml") }.sorted()
     return try names.map { name in
       ConfigSource(name: name, bytes: Array(try Data(contentsOf: URL(fileURLWithPath: "\(base)/\(name)"))))

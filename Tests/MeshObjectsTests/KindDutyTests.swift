@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshObjects
@@ -20,7 +21,7 @@ import Testing
   }
 
   private func sample(_ kind: ObjectKind) throws -> Sample {
-    let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../Kinds/samples.json")
+    let file = Repository.root.appending(path: "Tests/Kinds/samples.json")
     let all = try JSONValue(parsing: [UInt8](try Data(contentsOf: file)), limits: ConfigLimits.keySet).array ?? []
     let samples = all.compactMap { item -> Sample? in
       guard case .object(let members)? = item["object"] else { return nil }

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import SnapshotModel
+import TestSupport
 import Testing
 
 @testable import MeshObjects
@@ -28,8 +29,7 @@ import Testing
   }
 
   @Test func `the manual has the table of the code`() throws {
-    let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-    let page = try String(contentsOf: root.appending(path: "docs/tasks/envoy-filters.md"), encoding: .utf8)
+    let page = try String(contentsOf: Repository.root.appending(path: "docs/tasks/envoy-filters.md"), encoding: .utf8)
     #expect(page.contains("\n\n\(PatchTranslation.table)\n"), "docs/tasks/envoy-filters.md needs:\n\(PatchTranslation.table)")
   }
 

@@ -5,8 +5,7 @@ import Testing
 /// `monitoring/` as Prometheus' own tool reads it. Without promtool (Debian's package prometheus) these are skipped.
 @Suite(.enabled(if: promtool != nil, "promtool is missing: install Debian's package prometheus"))
 struct MonitoringFilesTests {
-  private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../monitoring")
-    .standardized.path
+  private static let folder = Repository.path("monitoring")
 
   private func check(_ arguments: [String]) throws {
     let directory = try makeTemporaryDirectory()
@@ -161,7 +160,7 @@ struct MonitoringFilesTests {
 
 /// On the path, or where scripts/install-tools puts it.
 private let promtool: String? = {
-  let own = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../.build/tools/bin").standardized.path
+  let own = Repository.path(".build/tools/bin")
   let path = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)
   return (path + [own]).map { $0 + "/promtool" }.first { FileManager.default.isExecutableFile(atPath: $0) }
 }()

@@ -90,12 +90,11 @@ import Testing
   ) async throws {
     let ports = [closedPort(), closedPort()]
     let mesh = Self.mesh([TestMesh.endpoint(ports[0]), TestMesh.endpoint(ports[1], key: 2)], speaks: declared)
-    let tests = #filePath.split(separator: "/").dropLast(2).joined(separator: "/")
     let (said, statistics) = try await mesh.serve(byConnect ? TestMesh.client : Self.forward) { port -> String in
       // Whatever proxies the environment of this test names are not meant.
       let proxy = "env -u no_proxy -u https_proxy -u grpc_proxy http_proxy=\(byConnect ? "http://127.0.0.1:\(port)" : "")"
       let target = byConnect ? "reviews:80" : "127.0.0.1:\(port)"
-      let script = "/\(tests)/RealProcesses/apps/grpc_routes.py all \(ports[0]) \(ports[1]) \(target) 1000"
+      let script = "\(PythonPeer.script("grpc_routes")) all \(ports[0]) \(ports[1]) \(target) 1000"
       let command = "\(proxy) timeout 120 \(Self.python ?? "") \(script) 2>&1"
       guard let pipe = popen(command, "r") else { return "" }
       defer { pclose(pipe) }

@@ -2,9 +2,6 @@ import FoundationEssentials
 
 /// Programs in Python that stand for those of others: authorizers, rate-limit services, token issuers.
 public enum PythonPeer {
-  private static let root =
-    URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().path.components(separatedBy: "/Tests/")[0]
-
   /// The Python that can speak gRPC; nil where there is none.
   public static let withGRPC = interpreter(with: "grpc")
 
@@ -12,10 +9,11 @@ public enum PythonPeer {
   public static func interpreter(with modules: String...) -> String? {
     let log = "\(FileManager.default.temporaryDirectory.path)/python-\(UInt32.random(in: .min ... .max))"
     defer { try? FileManager.default.removeItem(atPath: log) }
-    let process = try? RunningProcess(["bash", "\(root)/scripts/find-python"] + modules, log: log, errors: "/dev/null")
+    let process = try? RunningProcess(
+      ["bash", Repository.path("scripts/find-python")] + modules, log: log, errors: "/dev/null")
     guard let process, (try? process.ended(within: .seconds(300))) == 0 else { return nil }
     return process.output.split(separator: "\n").last.map(String.init)
   }
 
-  public static func script(_ name: String) -> String { "\(root)/Tests/RealProcesses/apps/\(name).py" }
+  public static func script(_ name: String) -> String { Repository.path("Tests/RealProcesses/apps/\(name).py") }
 }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import TestSupport
 import Testing
 
 /// What the pages name is there: files, types, tests, headings, make targets, commands and their options.
@@ -42,16 +43,16 @@ import Testing
   }
 
   static let pages: [Page] = {
-    let docs = (try? FileManager.default.subpathsOfDirectory(atPath: SourceTree.root.appending(path: "docs").path)) ?? []
+    let docs = (try? FileManager.default.subpathsOfDirectory(atPath: Repository.path("docs"))) ?? []
     return (["README.md", "ARCHITECTURE.md"] + docs.filter { $0.hasSuffix(".md") }.sorted().map { "docs/\($0)" }).map(Page.init)
   }()
 
   fileprivate static func contents(of path: String) -> String {
-    String(decoding: FileManager.default.contents(atPath: SourceTree.root.appending(path: path).path) ?? Data(), as: UTF8.self)
+    String(decoding: FileManager.default.contents(atPath: Repository.path(path)) ?? Data(), as: UTF8.self)
   }
 
   private static func exists(_ path: String) -> Bool {
-    FileManager.default.fileExists(atPath: SourceTree.root.appending(path: path).path)
+    FileManager.default.fileExists(atPath: Repository.path(path))
   }
 
   @Test(arguments: pages) func `every link leads somewhere`(page: Page) {

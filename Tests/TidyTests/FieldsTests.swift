@@ -1,4 +1,5 @@
 import FoundationEssentials
+import TestSupport
 import Testing
 
 /// What `apply` says is not enforced, and what the map of fields says is kept, are the same.
@@ -38,7 +39,7 @@ import Testing
   @Test func `every field that is reported as not enforced is called kept, and no other`() throws {
     #expect(try Self.reported() == Self.kept.values.reduce(into: []) { $0.formUnion($1) })
     let bytes = try #require(
-      FileManager.default.contents(atPath: SourceTree.root.appending(path: "docs/reference/fields.md").path))
+      FileManager.default.contents(atPath: Repository.path("docs/reference/fields.md")))
     let sections = String(decoding: bytes, as: UTF8.self).split(separator: "\n## ")
     for (title, names) in Self.kept {
       let section = try #require(sections.first { $0.hasPrefix("\(title)\n") }, "no section \(title)")

@@ -1,10 +1,11 @@
 import FoundationEssentials
+import TestSupport
 import Testing
 
 /// The pages for users name every command, option and key that the program knows, and no others.
 @Suite struct ManualTests {
   private static func page(_ name: String) throws -> String {
-    let path = SourceTree.root.appending(path: "docs/reference/\(name)").path
+    let path = Repository.path("docs/reference/\(name)")
     return String(decoding: try #require(FileManager.default.contents(atPath: path)), as: UTF8.self)
   }
 

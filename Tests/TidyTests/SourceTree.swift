@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import TestSupport
 import Testing
 
 /// One Swift file of this package.
@@ -46,14 +47,11 @@ struct SourceFile: Sendable, CustomTestStringConvertible {
 
 /// The package around this test.
 enum SourceTree {
-  static let root: URL = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-    .deletingLastPathComponent()
-
   /// All Swift files, sorted by path.
   static let files: [SourceFile] = read("Sources") + read("Tests")
 
   private static func read(_ folder: String) -> [SourceFile] {
-    let folderPath = root.appending(path: folder).resolvingSymlinksInPath().path
+    let folderPath = Repository.root.appending(path: folder).resolvingSymlinksInPath().path
     let names = (try? FileManager.default.subpathsOfDirectory(atPath: folderPath)) ?? []
     return names.filter { $0.hasSuffix(".swift") }.sorted().map { name in
       let bytes = FileManager.default.contents(atPath: "\(folderPath)/\(name)") ?? Data()

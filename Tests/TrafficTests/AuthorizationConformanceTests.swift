@@ -2,6 +2,7 @@ import FoundationEssentials
 import HTTPCodec
 import Primitives
 import SnapshotModel
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -51,14 +52,7 @@ struct AuthorizationConformanceTests {
 }
 
 enum AuthorizationCases {
-  static let folder: String? = {
-    let named = ProcessInfo.processInfo.environment["MESH_CONFORMANCE"]
-    let here = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().path
-    let beside = here.components(separatedBy: "/Tests/").first.map { "\($0)/../shared/conformance" }
-    return [named, beside].compactMap { $0 }.map { "\($0)/istio/security" }.first {
-      FileManager.default.fileExists(atPath: $0)
-    }
-  }()
+  static let folder: String? = Repository.conformanceData("istio/security")
 
   static func groups(_ suite: String) throws -> [JSONValue] {
     guard let folder else { return [] }

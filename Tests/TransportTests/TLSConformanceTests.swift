@@ -1,20 +1,12 @@
 import Glibc
 import Primitives
+import TestSupport
 import Testing
 
 @testable import Networking
 
 /// Where the certificates of Istio's samples are; nil when this checkout stands without them.
-private let samples: String? = {
-  let named = getenv("MESH_CONFORMANCE").map { String(cString: $0) }
-  var root = #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast(3).joined(separator: "/")
-  if let real = realpath(root + "/Tests", nil) {
-    root = String(cString: real).split(separator: "/", omittingEmptySubsequences: false).dropLast().joined(separator: "/")
-    free(real)
-  }
-  let path = (named ?? root + "/../shared/conformance") + "/identity/certs"
-  return access(path, R_OK) == 0 ? path : nil
-}()
+private let samples: String? = Repository.conformanceData("identity/certs")
 
 @Suite(.enabled(if: samples != nil, "no conformance data (identity/certs not found)")) struct TLSConformanceTests {
   /// Within the validity of all samples.
