@@ -97,9 +97,9 @@ xds: $(BUILT) ## Envoy and grpcio as members of the mesh, and Envoy's answers be
 bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
 	scripts/with-xds-clients Tests/RealProcesses/bench/xds_bench.py $(RELEASE)/mesh-node
 
-xds-schema: ## generate the field numbers of the Envoy messages that Sources/EnvoyAPI names
+xds-schema: ## generate the field numbers of the Envoy messages that Sources/Libraries/Management/EnvoyAPI names
 	scripts/with-xds-clients Tests/RealProcesses/xds_schema.py
-	swift format -i -r Sources/EnvoyAPI/Messages/V3
+	swift format -i -r Sources/Libraries/Management/EnvoyAPI/Messages/V3
 
 filters: $(BUILT) ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
 	$(if $(MEASURE),scripts/with-xds-clients Tests/RealProcesses/bench/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
@@ -238,7 +238,7 @@ lint: ## check the format of all sources, and scripts for mistakes (shellcheck, 
 	@scripts/install-tools shellcheck ruff eslint
 	$(call where_there,shellcheck) .ci/run scripts/* packaging/scripts/* packaging/ansible/roles/mesh_node/files/*
 	$(call where_there,ruff) check --quiet
-	$(call where_there,eslint) --format unix Sources/Dashboard/Page
+	$(call where_there,eslint) --format unix Sources/Libraries/Management/Dashboard/Page
 # Only Debian's own node looks for Debian's modules by itself.
 lint: export NODE_PATH := /usr/share/nodejs
 

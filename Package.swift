@@ -51,8 +51,14 @@ let re2: LinkerSetting = {
   return .linkedLibrary(hasArchive && header?.contains("absl/") == false ? ":libre2.a" : "re2")
 }()
 
+/// Puts targets into a folder. Each lies there under its name, unless it has a path.
+func group(_ folder: String, _ targets: [Target]) -> [Target] {
+  for target in targets { target.path = "\(folder)/\(target.path ?? target.name)" }
+  return targets
+}
+
 func systemLibrary(_ name: String, pkgConfig: String, apt: String, dnf: String) -> Target {
-  .systemLibrary(name: name, path: "Sources/Systems/\(name)", pkgConfig: pkgConfig, providers: [.apt([apt]), .yum([dnf])])
+  .systemLibrary(name: name, pkgConfig: pkgConfig, providers: [.apt([apt]), .yum([dnf])])
 }
 
 /// The demo's configuration, which `mesh-node demo` writes where there is none.
@@ -62,66 +68,68 @@ let bookinfoFiles =
     "all-v1", "jason-v2", "ratings-abort-jason", "ratings-delay-jason", "reviews-90-10", "reviews-v3",
   ].map { "examples/\($0).yaml" }
 
-let package = Package(
-  name: "mesh-node",
-  products: [
-    .executable(name: "mesh-node", targets: ["mesh-node"]),
-    .executable(name: "BookinfoDemo", targets: ["BookinfoDemo"]),
-  ],
-  targets: [
-    // The operating system's libraries.
-    .target(name: "CLinux", path: "Sources/Systems/CLinux"),
-    .target(name: "COlderGlibc", path: "Sources/Systems/COlderGlibc"),
-    .target(name: "CLua", path: "Sources/Systems/CLua"),
-    .target(name: "CRE2", path: "Sources/Systems/CRE2", linkerSettings: [re2]),
+let systems = group(
+  "Sources/Libraries/Base/Systems",
+  [
+    .target(name: "CLinux"),
+    .target(name: "COlderGlibc"),
+    .target(name: "CLua"),
+    .target(name: "CRE2", linkerSettings: [re2]),
     systemLibrary("COpenSSL", pkgConfig: "openssl", apt: "libssl-dev", dnf: "openssl-devel"),
     systemLibrary("CAres", pkgConfig: "libcares", apt: "libc-ares-dev", dnf: "c-ares-devel"),
     systemLibrary("CSQLite", pkgConfig: "sqlite3", apt: "libsqlite3-dev", dnf: "sqlite-devel"),
     systemLibrary("CYAML", pkgConfig: "yaml-0.1", apt: "libyaml-dev", dnf: "libyaml-devel"),
+  ])
 
-    // Pure cores.
+let base = group(
+  "Sources/Libraries/Base",
+  [
     .target(name: "Primitives", swiftSettings: pure),
     .target(name: "Problems", swiftSettings: pure + small),
     .target(name: "Protobuf", swiftSettings: pure),
     .target(name: "Telemetry", dependencies: ["Primitives", "Protobuf"], swiftSettings: pure),
     .target(name: "HTTPCodec", dependencies: ["Primitives"], swiftSettings: pure),
+    .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec"], swiftSettings: strict),
+    .target(name: "JOSE", dependencies: ["Primitives", "COpenSSL"], swiftSettings: strict + small),
+    .target(name: "WebAssembly", swiftSettings: strict),
+    .target(name: "Networking", dependencies: ["Primitives", "CLinux", "COpenSSL"], swiftSettings: strict),
+    .target(
+      name: "HTTPServer", dependencies: ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
+      swiftSettings: strict + small),
+    .target(
+      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + small),
+  ])
+
+let transport: Target = .target(name: "Transport", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict)
+
+let cluster = group(
+  "Sources/Libraries/Cluster",
+  [
     .target(name: "Membership", dependencies: ["Primitives"], swiftSettings: pure + small),
     .target(name: "Consensus", dependencies: ["Primitives"], swiftSettings: pure + small),
+    .target(
+      name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite"],
+      swiftSettings: strict + small),
+  ])
+
+let configuration = group(
+  "Sources/Libraries/Configuration",
+  [
     .target(name: "SnapshotModel", dependencies: ["Primitives", "Telemetry", "CRE2"], swiftSettings: strict),
     .target(
       name: "MeshObjects", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "CYAML"], swiftSettings: strict + small),
     .target(
       name: "MeshCompiler", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"],
       swiftSettings: strict + small),
-    .target(name: "ACME", dependencies: ["Primitives"], swiftSettings: pure + small),
-    .target(name: "JOSE", dependencies: ["Primitives", "COpenSSL"], swiftSettings: strict + small),
+  ])
+
+let dataPlane = group(
+  "Sources/Libraries/DataPlane",
+  [
     .target(
       name: "Traffic", dependencies: ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE"],
       swiftSettings: pure),
-    .target(
-      name: "Inspection", dependencies: ["Primitives", "Problems", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
-      swiftSettings: pure + small),
-    .target(name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + small),
-    .target(name: "Sites", dependencies: ["Primitives", "SnapshotModel"], swiftSettings: pure + small),
-
-    .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec"], swiftSettings: strict),
-
-    // Input and output.
-    .target(name: "WebAssembly", swiftSettings: strict),
-    .target(name: "Networking", dependencies: ["Primitives", "CLinux", "COpenSSL"], swiftSettings: strict),
-    .target(name: "Transport", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict),
-    .target(
-      name: "HTTPServer", dependencies: ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
-      swiftSettings: strict + small),
-    .target(
-      name: "Border", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "SnapshotModel", "Sites", "Networking"],
-      swiftSettings: strict + small),
     .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + small),
-    .target(
-      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + small),
-    .target(
-      name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite"],
-      swiftSettings: strict + small),
     .target(
       name: "Proxy",
       dependencies: [
@@ -129,15 +137,33 @@ let package = Package(
         "CAres", "CLua", "WebAssembly",
       ],
       swiftSettings: strict),
+  ])
 
-    // Actors, assembly, programs.
+let features = group(
+  "Sources/Libraries/Features",
+  [
+    .target(name: "ACME", dependencies: ["Primitives"], swiftSettings: pure + small),
     .target(
-      name: "MeshActors",
-      dependencies: [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
-        "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME", "Sites", "Border", "Problems",
-      ], swiftSettings: strict + small),
+      name: "Inspection", dependencies: ["Primitives", "Problems", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
+      swiftSettings: pure + small),
+    .target(name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + small),
+    .target(name: "Sites", dependencies: ["Primitives", "SnapshotModel"], swiftSettings: pure + small),
+    .target(
+      name: "Border", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "SnapshotModel", "Sites", "Networking"],
+      swiftSettings: strict + small),
+  ])
+
+let actors: Target = .target(
+  name: "MeshActors",
+  dependencies: [
+    "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+    "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
+    "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME", "Sites", "Border", "Problems",
+  ], swiftSettings: strict + small)
+
+let management = group(
+  "Sources/Libraries/Management",
+  [
     .target(
       name: "Controllers",
       dependencies: [
@@ -152,7 +178,7 @@ let package = Package(
         "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Inspection", "Networking", "HTTPServer",
         "Cluster", "MeshActors",
       ], swiftSettings: strict + small),
-    .target(name: "CDashboard", path: "Sources/Dashboard/Embedded"),
+    .target(name: "CDashboard", path: "Dashboard/Embedded"),
     .target(name: "Dashboard", dependencies: ["CDashboard"], exclude: ["Embedded", "Page"], swiftSettings: strict),
     .target(
       name: "KubernetesAPI",
@@ -167,6 +193,11 @@ let package = Package(
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials", "Sites", "Problems", "Controllers", "HTTPClient",
       ], swiftSettings: strict + small),
+  ])
+
+let programs = group(
+  "Sources",
+  [
     .target(
       name: "Nodes",
       dependencies: [
@@ -175,7 +206,7 @@ let package = Package(
         "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials", "Inspection", "Sites", "Problems", "Controllers",
       ], swiftSettings: strict + small),
     .target(
-      name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
+      name: "BookinfoConfiguration", path: "BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
       swiftSettings: strict),
     .executableTarget(
       name: "mesh-node",
@@ -187,130 +218,140 @@ let package = Package(
     .executableTarget(
       name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "COlderGlibc"],
       exclude: ["Config"], resources: [], swiftSettings: strict),
+  ])
 
-    // Tests.
-    .target(
-      name: "Simulation", dependencies: ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"],
-      path: "Tests/Simulation", swiftSettings: pure),
-    .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: strict),
-    .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Tests/Rolling", swiftSettings: strict),
-    .executableTarget(
-      name: "bench-compile", dependencies: ["SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Proxy"],
-      path: "Tests/BenchCompile",
-      swiftSettings: strict),
-    .executableTarget(
-      name: "bench-actors", dependencies: ["Primitives", "Networking", "Transport"], path: "Tests/BenchActors",
-      exclude: ["Peers", "bench.py"], swiftSettings: strict),
-    .executableTarget(
-      name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
-      path: "Tests/Load",
-      exclude: [
-        "bench.py", "builds.py", "counts.py", "counts.json", "function_order.py", "go_peers.py", "overhead.py", "page.py",
-        "pairs.py", "peers.py", "soak.py", "tables.py", "turns.py",
-      ],
-      swiftSettings: strict),
-    .executableTarget(
-      name: "simulate", dependencies: ["Simulation", "Primitives", "Networking", "Transport"], path: "Tests/Simulate",
-      swiftSettings: strict + mutations),
-    .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
-    .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
-    .testTarget(
-      name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems"],
-      swiftSettings: strict),
-    .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
-    .testTarget(
-      name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives", "TestSupport"], swiftSettings: strict),
-    .testTarget(
-      name: "KubernetesAPITests",
-      dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "TrialsTests", dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "SitesTests",
-      dependencies: ["Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives"],
-      swiftSettings: strict),
-    .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
-    .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
-    .testTarget(
-      name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "MeshCompilerTests", dependencies: ["MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "TrafficTests",
-      dependencies: [
-        "Traffic", "Protobuf", "JOSE", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Telemetry",
-        "Simulation", "Inspection", "TestSupport",
-      ],
-      swiftSettings: strict),
-    .testTarget(
-      name: "TransportTests", dependencies: ["Networking", "Transport", "Primitives", "CLinux", "TestSupport"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Networking"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "ClusterTests",
-      dependencies: ["Cluster", "Consensus", "Membership", "Primitives", "Networking", "TestSupport", "Transport"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "ProxyTests",
-      dependencies: [
-        "Proxy", "Protobuf", "JOSE", "HTTPCodec", "HTTP2", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives",
-        "Telemetry", "Traffic", "Inspection", "Networking", "WebAssembly", "TestSupport", "Border", "Sites",
-      ],
-      swiftSettings: strict),
-    .testTarget(
-      name: "MeshActorsTests",
-      dependencies: [
-        "MeshActors", "Consensus", "Membership", "SnapshotModel", "MeshObjects", "MeshCompiler", "JOSE", "Primitives", "Proxy",
-        "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
-      ],
-      swiftSettings: strict),
-    .testTarget(
-      name: "ControllersTests",
-      dependencies: [
-        "Controllers", "MeshActors", "Cluster", "Consensus", "Membership", "MeshObjects", "SnapshotModel", "Inspection",
-        "Trials", "Sites",
-        "Border", "Problems", "Primitives", "Proxy", "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
-      ],
-      swiftSettings: strict),
-    .testTarget(
-      name: "NodesTests",
-      dependencies: [
-        "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
-      ],
-      swiftSettings: strict),
-    .testTarget(
-      name: "BookinfoDemoTests",
-      dependencies: ["BookinfoDemo", "HTTPCodec", "Primitives", "CLinux", "COpenSSL", "TestSupport"],
-      swiftSettings: strict),
-    .testTarget(
-      name: "ConformanceTests",
-      dependencies: [
-        "Cluster", "Admin", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Networking",
-        "CLinux", "mesh-node", "BookinfoDemo", "TestSupport",
-      ],
-      swiftSettings: strict),
-    .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "TidyTests", dependencies: ["Problems", "TestSupport"], swiftSettings: strict),
+let tests: [Target] = [
+  .target(
+    name: "Simulation", dependencies: ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"],
+    path: "Tests/Simulation", swiftSettings: pure),
+  .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: strict),
+  .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Tests/Rolling", swiftSettings: strict),
+  .executableTarget(
+    name: "bench-compile", dependencies: ["SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Proxy"],
+    path: "Tests/BenchCompile",
+    swiftSettings: strict),
+  .executableTarget(
+    name: "bench-actors", dependencies: ["Primitives", "Networking", "Transport"], path: "Tests/BenchActors",
+    exclude: ["Peers", "bench.py"], swiftSettings: strict),
+  .executableTarget(
+    name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
+    path: "Tests/Load",
+    exclude: [
+      "bench.py", "builds.py", "counts.py", "counts.json", "function_order.py", "go_peers.py", "overhead.py", "page.py",
+      "pairs.py", "peers.py", "soak.py", "tables.py", "turns.py",
+    ],
+    swiftSettings: strict),
+  .executableTarget(
+    name: "simulate", dependencies: ["Simulation", "Primitives", "Networking", "Transport"], path: "Tests/Simulate",
+    swiftSettings: strict + mutations),
+  .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
+  .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
+  .testTarget(
+    name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems"],
+    swiftSettings: strict),
+  .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
+  .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives"], swiftSettings: strict),
+  .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
+  .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
+  .testTarget(
+    name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives", "TestSupport"], swiftSettings: strict),
+  .testTarget(
+    name: "KubernetesAPITests",
+    dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "TrialsTests", dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "SitesTests",
+    dependencies: ["Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives"],
+    swiftSettings: strict),
+  .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
+  .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
+  .testTarget(
+    name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "MeshCompilerTests", dependencies: ["MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "TrafficTests",
+    dependencies: [
+      "Traffic", "Protobuf", "JOSE", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Telemetry",
+      "Simulation", "Inspection", "TestSupport",
+    ],
+    swiftSettings: strict),
+  .testTarget(
+    name: "TransportTests", dependencies: ["Networking", "Transport", "Primitives", "CLinux", "TestSupport"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Networking"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "ClusterTests",
+    dependencies: ["Cluster", "Consensus", "Membership", "Primitives", "Networking", "TestSupport", "Transport"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "ProxyTests",
+    dependencies: [
+      "Proxy", "Protobuf", "JOSE", "HTTPCodec", "HTTP2", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives",
+      "Telemetry", "Traffic", "Inspection", "Networking", "WebAssembly", "TestSupport", "Border", "Sites",
+    ],
+    swiftSettings: strict),
+  .testTarget(
+    name: "MeshActorsTests",
+    dependencies: [
+      "MeshActors", "Consensus", "Membership", "SnapshotModel", "MeshObjects", "MeshCompiler", "JOSE", "Primitives", "Proxy",
+      "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
+    ],
+    swiftSettings: strict),
+  .testTarget(
+    name: "ControllersTests",
+    dependencies: [
+      "Controllers", "MeshActors", "Cluster", "Consensus", "Membership", "MeshObjects", "SnapshotModel", "Inspection",
+      "Trials", "Sites",
+      "Border", "Problems", "Primitives", "Proxy", "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
+    ],
+    swiftSettings: strict),
+  .testTarget(
+    name: "NodesTests",
+    dependencies: [
+      "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
+      "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
+    ],
+    swiftSettings: strict),
+  .testTarget(
+    name: "BookinfoDemoTests",
+    dependencies: ["BookinfoDemo", "HTTPCodec", "Primitives", "CLinux", "COpenSSL", "TestSupport"],
+    swiftSettings: strict),
+  .testTarget(
+    name: "ConformanceTests",
+    dependencies: [
+      "Cluster", "Admin", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Networking",
+      "CLinux", "mesh-node", "BookinfoDemo", "TestSupport",
+    ],
+    swiftSettings: strict),
+  .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
+  .testTarget(name: "TidyTests", dependencies: ["Problems", "TestSupport"], swiftSettings: strict),
+]
+
+let package = Package(
+  name: "mesh-node",
+  products: [
+    .executable(name: "mesh-node", targets: ["mesh-node"]),
+    .executable(name: "BookinfoDemo", targets: ["BookinfoDemo"]),
   ],
+  targets: [systems, base, [transport], cluster, configuration, dataPlane, features, [actors], management, programs, tests]
+    .flatMap { $0 },
   swiftLanguageModes: [.v6]
 )
 
@@ -335,7 +376,9 @@ if hasFuzzer {
 
 // Two fuzz targets compare our HTTP/2 with nghttp2. `scripts/compile` looks for its header, since SwiftPM caches what this file finds.
 if Context.environment["MESH_WITHOUT_NGHTTP2"] == nil {
-  package.targets.append(systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev", dnf: "libnghttp2-devel"))
+  package.targets += group(
+    "Sources/Libraries/Base/Systems",
+    [systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev", dnf: "libnghttp2-devel")])
   fuzzTargets.dependencies.append("CNGHTTP2")
   fuzzTargets.swiftSettings?.append(.define("NGHTTP2"))
 } else {

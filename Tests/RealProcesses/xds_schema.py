@@ -1,4 +1,4 @@
-"""Writes Sources/EnvoyAPI/Messages/V3: the field numbers of Envoy's API, from the descriptors of the package xds-protos.
+"""Writes Sources/Libraries/Management/EnvoyAPI/Messages/V3: the field numbers of Envoy's API, from the descriptors of the package xds-protos.
 
 usage: make xds-schema
 
@@ -13,7 +13,7 @@ import re
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import FieldDescriptor
 
-TARGET = pathlib.Path(__file__).parents[2] / "Sources/EnvoyAPI"
+TARGET = pathlib.Path(__file__).parents[2] / "Sources/Libraries/Management/EnvoyAPI"
 OUTPUT = TARGET / "Messages/V3"
 MODULES = """
 config.bootstrap.v3.bootstrap config.trace.v3.opentelemetry config.trace.v3.zipkin service.discovery.v3.discovery

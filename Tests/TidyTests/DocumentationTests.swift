@@ -72,13 +72,16 @@ import Testing
     #expect(Self.pages.map(\.path).filter { !$0.hasSuffix("README.md") && !linked.contains($0) } == [])
   }
 
+  /// A page names a file from the folder of its target on.
+  private static let groups = Set(SourceTree.files.map(\.group))
+
   @Test(arguments: pages) func `every source file and folder that is named exists`(page: Page) {
     for name in page.code where name.wholeMatch(of: /[\w-]+(\/[\w+.-]+)+\/?/) != nil {
       let first = name.prefix { $0 != "/" }
       // `Proxy/TCP` and `scripts/h2spec`, but not `text/plain` or `NAMESPACE/HOST`.
       let isTarget = first.first?.isUppercase == true && first.contains(where: \.isLowercase)
       guard isTarget || ["HTTP2", "mesh-node", "scripts", "docs"].contains(first) else { continue }
-      let paths = ["Sources/", "Tests/", ""].map { $0 + name }
+      let paths = Self.groups.map { "\($0)/\(name)" } + [name]
       #expect(paths.contains { Self.exists($0) || Self.exists($0 + ".swift") }, "\(name)")
     }
   }
@@ -125,10 +128,10 @@ import Testing
   }
 
   @Test func `every target is described`() {
-    let targets = Set(SourceTree.files.map { $0.path.split(separator: "/") }.filter { $0[1] != "Systems" }.map { $0[0...1] })
     for (folder, page) in [("Sources", "ARCHITECTURE.md"), ("Tests", "docs/internals/testing.md")] {
       let text = Self.contents(of: page)
-      let names = targets.filter { $0[0] == folder && (folder == "Sources" || $0[1].hasSuffix("Tests")) }.map { $0[1] }
+      let targets = Set(SourceTree.files.filter { $0.path.hasPrefix(folder) }.map(\.target))
+      let names = targets.filter { folder == "Sources" || $0.hasSuffix("Tests") }
       #expect(names.count > 10)
       #expect(names.filter { !text.contains("`\($0)`") }.sorted() == [], "\(page)")
     }
@@ -140,11 +143,12 @@ import Testing
       return Set(files.flatMap { $0.lines }.flatMap { line in line.matches(of: pattern).map(\.output.1) })
     }
     let routes = names(
-      #/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "Sources/Admin/API/AdminAPI.swift")
+      #/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "Sources/Libraries/Management/Admin/API/AdminAPI.swift")
     #expect(routes.count > 20)
-    let declared = names(#/static let (\w+)(?: =|:) Route</#, in: "Sources/Admin/API/AdminAPI.swift")
+    let declared = names(#/static let (\w+)(?: =|:) Route</#, in: "Sources/Libraries/Management/Admin/API/AdminAPI.swift")
     #expect(
-      declared == names(#/AdminAPI\.(\w+)/#, in: "Sources/Admin/Server/AdminHandler+All.swift"), "a route has one handler")
+      declared == names(#/AdminAPI\.(\w+)/#, in: "Sources/Libraries/Management/Admin/Server/AdminHandler+All.swift"),
+      "a route has one handler")
     let socket = Self.contents(of: "docs/reference/admin-socket.md")
     #expect(routes.filter { !socket.contains("`\($0)`") }.sorted() == [])
 

@@ -24,7 +24,7 @@ import Testing
   static func reported() throws -> Set<String> {
     var names: Set<String> = []
     for name in files {
-      let path = "Sources/MeshObjects/\(name)"
+      let path = "Sources/Libraries/Configuration/MeshObjects/\(name)"
       let file = try #require(SourceTree.files.first { $0.path == path }, "\(path) is gone")
       let text = file.lines.joined(separator: "\n")
       for call in text.split(separator: "notEnforced(", omittingEmptySubsequences: false).dropFirst() {

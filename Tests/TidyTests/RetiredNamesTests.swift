@@ -40,6 +40,6 @@ import Testing
   }
 
   @Test func `format operators are not called commands`() {
-    #expect(!SourceTree.files.contains { $0.path.hasPrefix("Sources/Telemetry/Commands/") })
+    #expect(!SourceTree.files.contains { $0.path.hasPrefix("Sources/Libraries/Base/Telemetry/Commands/") })
   }
 }

@@ -5,7 +5,7 @@ import Testing
 
 /// One Swift file of this package.
 struct SourceFile: Sendable, CustomTestStringConvertible {
-  /// Path from the package root, such as `Sources/Proxy/Worker/Worker.swift`.
+  /// Path from the package root, such as `Sources/Libraries/DataPlane/Proxy/Worker/Worker.swift`.
   let path: String
   let lines: [Substring]
   /// Lines without comments and texts, so that only code is judged; the numbers start at 1.
@@ -26,7 +26,10 @@ struct SourceFile: Sendable, CustomTestStringConvertible {
   }
 
   /// The target it belongs to: `Proxy`, `TrafficTests`.
-  var target: String { String(path.split(separator: "/")[1]) }
+  var target: String { String(path.split(separator: "/")[targetDepth]) }
+  /// The folder that holds the folder of its target, such as `Sources/Libraries/DataPlane`.
+  var group: String { path.split(separator: "/")[..<targetDepth].joined(separator: "/") }
+  private var targetDepth: Int { path.hasPrefix("Sources/Libraries/") ? 3 : 1 }
   var testDescription: String { path }
 
   /// The modules that this file imports.

@@ -78,7 +78,7 @@ import Testing
     Ban(
       token: "await ", instead: "a value of the snapshot: a request never waits for an actor", targets: ["Proxy"],
       exceptions: [
-        "Sources/Proxy/ProxyRuntime.swift": "the bridge: control calls it, the workers never do"
+        "Sources/Libraries/DataPlane/Proxy/ProxyRuntime.swift": "the bridge: control calls it, the workers never do"
       ]),
   ]
 
@@ -253,7 +253,7 @@ import Testing
   static let linesMax = 450
   /// File → why it may be longer.
   static let longFiles: [String: String] = [
-    "Sources/Proxy/HTTP1/HTTP1Downstream.swift": "one connection's states, kept in one place",
+    "Sources/Libraries/DataPlane/Proxy/HTTP1/HTTP1Downstream.swift": "one connection's states, kept in one place",
     "Tests/Simulation/RaftCluster.swift": "one simulated cluster with its faults, kept in one place",
   ]
 

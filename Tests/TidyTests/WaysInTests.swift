@@ -10,15 +10,18 @@ import Testing
 
   /// The files that open connections for calls, each with the file that admits those calls first.
   static let callers = [
-    "Sources/Proxy/Exchange/Exchange+Connecting.swift": "Sources/Proxy/Exchange/Exchange+Workload.swift",
-    "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift": "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift",
-    "Sources/Proxy/TCP/TCPForwarding.swift": "Sources/Proxy/TCP/TCPForwarding+Admission.swift",
+    "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange+Connecting.swift":
+      "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange+Workload.swift",
+    "Sources/Libraries/DataPlane/Proxy/Upstream/ServiceCalls/ClusterCall.swift":
+      "Sources/Libraries/DataPlane/Proxy/Upstream/ServiceCalls/ClusterCall.swift",
+    "Sources/Libraries/DataPlane/Proxy/TCP/TCPForwarding.swift":
+      "Sources/Libraries/DataPlane/Proxy/TCP/TCPForwarding+Admission.swift",
   ]
   /// The functions that open them, each with its file.
   static let openers = [
-    ".openUpstream(": "Sources/Proxy/Upstream/UpstreamConnector.swift",
-    ".openHTTP2Upstream(": "Sources/Proxy/Upstream/UpstreamConnector.swift",
-    ".connectEnd(": "Sources/Proxy/Upstream/UpstreamConnector+TCP.swift",
+    ".openUpstream(": "Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamConnector.swift",
+    ".openHTTP2Upstream(": "Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamConnector.swift",
+    ".connectEnd(": "Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamConnector+TCP.swift",
   ]
 
   static func code(_ path: String) throws -> [String] {
@@ -26,7 +29,7 @@ import Testing
   }
 
   @Test func `each kind of port is known`() throws {
-    let lines = try Self.code("Sources/Proxy/State/ProxyState.swift")
+    let lines = try Self.code("Sources/Libraries/DataPlane/Proxy/State/ProxyState.swift")
     let begin = try #require(lines.firstIndex { $0.contains("enum Kind") })
     let cases = lines[begin...].prefix { $0 != "  }" }.compactMap { (line: String) -> String? in
       guard let at = line.firstRange(of: "case ") else { return nil }
@@ -47,6 +50,7 @@ import Testing
       #expect(try Self.code(path).contains { $0.contains("admit(to: ") }, "\(path) no longer asks the admission pipeline")
     }
     let connecting = files.filter { $0.code.contains { $0.text.contains("upstreamStream(") } }.map(\.path)
-    #expect(Set(connecting) == Set(Self.openers.values).union(["Sources/Proxy/Upstream/UpstreamSecurity.swift"]))
+    #expect(
+      Set(connecting) == Set(Self.openers.values).union(["Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamSecurity.swift"]))
   }
 }
