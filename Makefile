@@ -13,7 +13,7 @@ python = @python=$$(scripts/find-python $(1)) || { echo "skipped: $$python"; exi
 # The program that rings test. One that is given is not built.
 PROGRAM := $(RELEASE)/mesh-node
 BUILT := $(if $(filter command line,$(origin PROGRAM)),,build)
-# Runs rings of Tests/RealProcesses/rings, or their cases whose names have CASE in them.
+# Runs rings of Tests/Processes/rings, or their cases whose names have CASE in them.
 rings = scripts/rings $(PROGRAM) $(1) $(if $(CASE),-k "$(CASE)") $(OPTIONS)
 stages = @python=$$(scripts/find-python) || { echo "error: $$python"; exit 1; }; exec "$$python" Tests/Stages/run.py
 # Runs a program, or says in a line that it is missing.
@@ -72,7 +72,7 @@ kubernetes: $(BUILT) ## kubectl, Helm, the Python client, Traefik and a canary c
 	$(call rings,kubernetes)
 
 bench-kubernetes: build ## the Kubernetes API: lists of 1,000 objects, 100 watchers, idle cost
-	$(call python) Tests/RealProcesses/bench/kubernetes_bench.py $(RELEASE)/mesh-node
+	$(call python) Tests/Benchmarks/nodes/kubernetes_bench.py $(RELEASE)/mesh-node
 
 capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
 	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,capture$(if $(FULL),_full))
@@ -85,24 +85,24 @@ shop: $(BUILT) ## a shop of Debian's packages without and with the mesh: what di
 
 bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
 	@scripts/install-tools dnsperf nginx wrk
-	$(call python) Tests/RealProcesses/bench/capture_bench.py $(RELEASE)/mesh-node
+	$(call python) Tests/Benchmarks/nodes/capture_bench.py $(RELEASE)/mesh-node
 
 bench-user-check: build ## the CPU that a hardened node spends on finding a client's user
 	@scripts/install-tools nginx wrk
-	$(call python) Tests/RealProcesses/bench/user_check_bench.py $(RELEASE)/mesh-node
+	$(call python) Tests/Benchmarks/nodes/user_check_bench.py $(RELEASE)/mesh-node
 
 xds: $(BUILT) ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
 	$(call rings,xds gateway_api xds_authorization --envoy)
 
 bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
-	scripts/with-xds-clients Tests/RealProcesses/bench/xds_bench.py $(RELEASE)/mesh-node
+	scripts/with-xds-clients Tests/Benchmarks/nodes/xds_bench.py $(RELEASE)/mesh-node
 
 xds-schema: ## generate the field numbers of the Envoy messages that Sources/Libraries/Management/EnvoyAPI names
-	scripts/with-xds-clients Tests/RealProcesses/xds_schema.py
+	scripts/with-xds-clients Tests/Processes/xds_schema.py
 	swift format -i -r Sources/Libraries/Management/EnvoyAPI/Messages/V3
 
 filters: $(BUILT) ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
-	$(if $(MEASURE),scripts/with-xds-clients Tests/RealProcesses/bench/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
+	$(if $(MEASURE),scripts/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
 
 login: $(BUILT) ## logins with Glewlwyd, also through restarts and without quorum, beside oauth2-proxy where that is installed
 	$(call rings,login login_life -s --timed)
@@ -120,33 +120,33 @@ udp: $(BUILT) ## 50,000 DNS questions through a gateway and a second node, and 1
 	$(call rings,udp error_pages -s --questions=50000 --stalled=1000 --timed)
 
 bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRITE=file
-	$(call python) Tests/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
+	$(call python) Tests/Benchmarks/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
 	  $(if $(ONLY),--only "$(ONLY)") $(if $(WRITE),--write $(WRITE))
 
 bench-turns: load ## the CPU of nginx, HAProxy and Envoy to mesh-node's, in short turns that cancel noise: ONLY=name, WRITE=file
-	$(call python) Tests/Load/turns.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load "$(ONLY)" $(if $(WRITE),--write $(WRITE))
+	$(call python) Tests/Benchmarks/Load/turns.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load "$(ONLY)" $(if $(WRITE),--write $(WRITE))
 
 bench-observation: load ## the CPU of the dashboard and the time of /metrics on a living mesh of 1,000 services
-	$(call python) Tests/RealProcesses/bench/observation_bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+	$(call python) Tests/Benchmarks/nodes/observation_bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 
 overhead: load ## the CPU that authorization rules and tracing add to a request
-	$(call python) Tests/Load/overhead.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+	$(call python) Tests/Benchmarks/Load/overhead.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 
 soak: load ## memory under mixed load: MINUTES=n (60)
-	$(call python) Tests/Load/soak.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(MINUTES)
+	$(call python) Tests/Benchmarks/Load/soak.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(MINUTES)
 
 counts: load ## check what a request costs in instructions, system calls and allocations: WRITE=1 (valgrind)
-	$(call python) Tests/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write) $(OPTIONS)
+	$(call python) Tests/Benchmarks/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write) $(OPTIONS)
 
 function-order: load ## list the functions of a request, which the linker then puts next to each other (valgrind)
-	$(call python) Tests/Load/function_order.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+	$(call python) Tests/Benchmarks/Load/function_order.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 
 bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 endpoints cost until they are served
 	$(compile) -c release --static-swift-stdlib --product bench-compile
 	$(RELEASE)/bench-compile
 
 bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
-	$(call python) Tests/RealProcesses/bench/changes_bench.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+	$(call python) Tests/Benchmarks/nodes/changes_bench.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 releases: $(BUILT) ## canaries in their own time, with leaders that die; kinds of bad and good version; the deployment script (root)
 	$(call rings,releases_long release_table deployment -s --timed)
@@ -162,15 +162,15 @@ moving-address: $(BUILT) ## how long a moving address is silent after each fault
 
 bench-actors: libraries ## remote calls beside Erlang over TLS and gRPC: QUICK=1, ONLY=name, OUTPUT=json, WRITE=file
 	$(compile) -c release --static-swift-stdlib --product bench-actors
-	$(call python) Tests/BenchActors/bench.py $(RELEASE)/bench-actors $(if $(QUICK),--quick) $(if $(ONLY),--only "$(ONLY)") \
+	$(call python) Tests/Benchmarks/BenchActors/bench.py $(RELEASE)/bench-actors $(if $(QUICK),--quick) $(if $(ONLY),--only "$(ONLY)") \
 	  $(if $(OUTPUT),-o $(OUTPUT)) $(if $(WRITE),--write $(WRITE))
 
 bench-nodes: $(BUILT) ## what up to 1,000 real nodes cost: ONLY=scenes, NODES=n, MINUTES=n a scene, PROGRAM=path, WRITE=file (root)
-	$(call python) Tests/RealProcesses/bench/nodes_bench.py $(PROGRAM) $(if $(ONLY),--only $(ONLY)) $(if $(NODES),--nodes $(NODES)) \
+	$(call python) Tests/Benchmarks/nodes/nodes_bench.py $(PROGRAM) $(if $(ONLY),--only $(ONLY)) $(if $(NODES),--nodes $(NODES)) \
 	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(WRITE),--write $(WRITE))
 
 bench-cluster: build ## membership beside serf, consensus beside etcd: MINUTES=n of starvation, ONLY=name (root)
-	$(call python) Tests/RealProcesses/bench/cluster_bench.py $(RELEASE)/mesh-node $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ONLY),--only $(ONLY))
+	$(call python) Tests/Benchmarks/nodes/cluster_bench.py $(RELEASE)/mesh-node $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ONLY),--only $(ONLY))
 
 rolling: build ## restart workloads 1,000 and nodes 30 times under load and count what clients notice
 	$(compile) -c release --static-swift-stdlib --product rolling
@@ -256,8 +256,8 @@ debug:
 	MESH_UNOPTIMISED=1 $(compile) -c release --build-tests -Xswiftc -enable-testing $(NO_DEBUG_INFO) --scratch-path .build/test
 
 earlier:
-	$(call python) Tests/RealProcesses/harness/earlier.py
-	$(if $(COMMITS),$(call python) Tests/RealProcesses/harness/earlier.py $(COMMITS))
+	$(call python) Tests/Processes/harness/earlier.py
+	$(if $(COMMITS),$(call python) Tests/Processes/harness/earlier.py $(COMMITS))
 
 tools:
 	@scripts/install-tools openssl ip nft promtool faketime zsh fish
@@ -271,7 +271,7 @@ test-packages: tools
 	@for modules in "pip pytest" grpc authlib; do scripts/find-python $$modules; done || true
 
 test-downloads:
-	$(call python,pip pytest) Tests/RealProcesses/harness/needs.py
+	$(call python,pip pytest) Tests/Processes/harness/needs.py
 
 test-stages:
 	$(call python,pytest) -m pytest Tests/Stages

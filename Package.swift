@@ -220,129 +220,161 @@ let programs = group(
       exclude: ["Config"], resources: [], swiftSettings: strict),
   ])
 
-let tests: [Target] = [
-  .target(
-    name: "Simulation", dependencies: ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"],
-    path: "Tests/Simulation", swiftSettings: pure),
-  .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: strict),
-  .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Tests/Rolling", swiftSettings: strict),
-  .executableTarget(
-    name: "bench-compile", dependencies: ["SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Proxy"],
-    path: "Tests/BenchCompile",
-    swiftSettings: strict),
-  .executableTarget(
-    name: "bench-actors", dependencies: ["Primitives", "Networking", "Transport"], path: "Tests/BenchActors",
-    exclude: ["Peers", "bench.py"], swiftSettings: strict),
-  .executableTarget(
-    name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
-    path: "Tests/Load",
-    exclude: [
-      "bench.py", "builds.py", "counts.py", "counts.json", "function_order.py", "go_peers.py", "overhead.py", "page.py",
-      "pairs.py", "peers.py", "soak.py", "tables.py", "turns.py",
-    ],
-    swiftSettings: strict),
-  .executableTarget(
-    name: "simulate", dependencies: ["Simulation", "Primitives", "Networking", "Transport"], path: "Tests/Simulate",
-    swiftSettings: strict + mutations),
-  .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
-  .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
-  .testTarget(
-    name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems"],
-    swiftSettings: strict),
-  .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
-  .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives"], swiftSettings: strict),
-  .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
-  .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
-  .testTarget(
-    name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives", "TestSupport"], swiftSettings: strict),
-  .testTarget(
-    name: "KubernetesAPITests",
-    dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "TrialsTests", dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "SitesTests",
-    dependencies: ["Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives"],
-    swiftSettings: strict),
-  .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
-  .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
-  .testTarget(
-    name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "MeshCompilerTests", dependencies: ["MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "TrafficTests",
-    dependencies: [
-      "Traffic", "Protobuf", "JOSE", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Telemetry",
-      "Simulation", "Inspection", "TestSupport",
-    ],
-    swiftSettings: strict),
-  .testTarget(
-    name: "TransportTests", dependencies: ["Networking", "Transport", "Primitives", "CLinux", "TestSupport"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Networking"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "ClusterTests",
-    dependencies: ["Cluster", "Consensus", "Membership", "Primitives", "Networking", "TestSupport", "Transport"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "ProxyTests",
-    dependencies: [
-      "Proxy", "Protobuf", "JOSE", "HTTPCodec", "HTTP2", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives",
-      "Telemetry", "Traffic", "Inspection", "Networking", "WebAssembly", "TestSupport", "Border", "Sites",
-    ],
-    swiftSettings: strict),
-  .testTarget(
-    name: "MeshActorsTests",
-    dependencies: [
-      "MeshActors", "Consensus", "Membership", "SnapshotModel", "MeshObjects", "MeshCompiler", "JOSE", "Primitives", "Proxy",
-      "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
-    ],
-    swiftSettings: strict),
-  .testTarget(
-    name: "ControllersTests",
-    dependencies: [
-      "Controllers", "MeshActors", "Cluster", "Consensus", "Membership", "MeshObjects", "SnapshotModel", "Inspection",
-      "Trials", "Sites",
-      "Border", "Problems", "Primitives", "Proxy", "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
-    ],
-    swiftSettings: strict),
-  .testTarget(
-    name: "NodesTests",
-    dependencies: [
-      "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-      "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
-    ],
-    swiftSettings: strict),
-  .testTarget(
-    name: "BookinfoDemoTests",
-    dependencies: ["BookinfoDemo", "HTTPCodec", "Primitives", "CLinux", "COpenSSL", "TestSupport"],
-    swiftSettings: strict),
-  .testTarget(
-    name: "ConformanceTests",
-    dependencies: [
-      "Cluster", "Admin", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Networking",
-      "CLinux", "mesh-node", "BookinfoDemo", "TestSupport",
-    ],
-    swiftSettings: strict),
-  .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
-  .testTarget(name: "TidyTests", dependencies: ["Problems", "TestSupport"], swiftSettings: strict),
+let support = group(
+  "Tests/Support",
+  [
+    .target(name: "TestSupport", swiftSettings: strict)
+  ])
+
+let simulation = group(
+  "Tests/Simulation",
+  [
+    .target(
+      name: "Simulation", dependencies: ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"],
+      swiftSettings: pure),
+    .executableTarget(
+      name: "simulate", dependencies: ["Simulation", "Primitives", "Networking", "Transport"], path: "Simulate",
+      swiftSettings: strict + mutations),
+  ])
+
+let benchmarks = group(
+  "Tests/Benchmarks",
+  [
+    .executableTarget(
+      name: "bench-compile", dependencies: ["SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Proxy"],
+      path: "BenchCompile",
+      swiftSettings: strict),
+    .executableTarget(
+      name: "bench-actors", dependencies: ["Primitives", "Networking", "Transport"], path: "BenchActors",
+      exclude: ["Peers", "bench.py"], swiftSettings: strict),
+    .executableTarget(
+      name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
+      path: "Load",
+      exclude: [
+        "bench.py", "builds.py", "counts.py", "counts.json", "function_order.py", "go_peers.py", "overhead.py", "page.py",
+        "pairs.py", "peers.py", "soak.py", "tables.py", "turns.py",
+      ],
+      swiftSettings: strict),
+  ])
+
+let processTests = group(
+  "Tests/Processes",
+  [
+    .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Rolling", swiftSettings: strict),
+    .testTarget(
+      name: "NodesTests",
+      dependencies: [
+        "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
+        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
+      ],
+      swiftSettings: strict),
+    .testTarget(
+      name: "ConformanceTests",
+      dependencies: [
+        "Cluster", "Admin", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Networking",
+        "CLinux", "mesh-node", "BookinfoDemo", "TestSupport",
+      ],
+      swiftSettings: strict),
+  ])
+
+let fuzzTests = group(
+  "Tests/Fuzz",
+  [
+    .testTarget(
+      name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives", "TestSupport"], swiftSettings: strict)
+  ])
+
+let unitTests = group(
+  "Tests/Unit",
+  [
+    .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
+    .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
+    .testTarget(
+      name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems"],
+      swiftSettings: strict),
+    .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
+    .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives"], swiftSettings: strict),
+    .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
+    .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
+    .testTarget(
+      name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "KubernetesAPITests",
+      dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "TrialsTests", dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "SitesTests",
+      dependencies: ["Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives"],
+      swiftSettings: strict),
+    .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
+    .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
+    .testTarget(
+      name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "MeshCompilerTests", dependencies: ["MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "TrafficTests",
+      dependencies: [
+        "Traffic", "Protobuf", "JOSE", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Telemetry",
+        "Simulation", "Inspection", "TestSupport",
+      ],
+      swiftSettings: strict),
+    .testTarget(
+      name: "TransportTests", dependencies: ["Networking", "Transport", "Primitives", "CLinux", "TestSupport"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Networking"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "ClusterTests",
+      dependencies: ["Cluster", "Consensus", "Membership", "Primitives", "Networking", "TestSupport", "Transport"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "ProxyTests",
+      dependencies: [
+        "Proxy", "Protobuf", "JOSE", "HTTPCodec", "HTTP2", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives",
+        "Telemetry", "Traffic", "Inspection", "Networking", "WebAssembly", "TestSupport", "Border", "Sites",
+      ],
+      swiftSettings: strict),
+    .testTarget(
+      name: "MeshActorsTests",
+      dependencies: [
+        "MeshActors", "Consensus", "Membership", "SnapshotModel", "MeshObjects", "MeshCompiler", "JOSE", "Primitives", "Proxy",
+        "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
+      ],
+      swiftSettings: strict),
+    .testTarget(
+      name: "ControllersTests",
+      dependencies: [
+        "Controllers", "MeshActors", "Cluster", "Consensus", "Membership", "MeshObjects", "SnapshotModel", "Inspection",
+        "Trials", "Sites",
+        "Border", "Problems", "Primitives", "Proxy", "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
+      ],
+      swiftSettings: strict),
+    .testTarget(
+      name: "BookinfoDemoTests",
+      dependencies: ["BookinfoDemo", "HTTPCodec", "Primitives", "CLinux", "COpenSSL", "TestSupport"],
+      swiftSettings: strict),
+    .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
+    .testTarget(name: "TidyTests", dependencies: ["Problems", "TestSupport"], swiftSettings: strict),
+  ])
+
+let sources: [[Target]] = [
+  systems, base, [transport], cluster, configuration, dataPlane, features, [actors], management, programs,
 ]
+let tests: [[Target]] = [support, simulation, benchmarks, processTests, fuzzTests, unitTests]
 
 let package = Package(
   name: "mesh-node",
@@ -350,8 +382,7 @@ let package = Package(
     .executable(name: "mesh-node", targets: ["mesh-node"]),
     .executable(name: "BookinfoDemo", targets: ["BookinfoDemo"]),
   ],
-  targets: [systems, base, [transport], cluster, configuration, dataPlane, features, [actors], management, programs, tests]
-    .flatMap { $0 },
+  targets: (sources + tests).flatMap { $0 },
   swiftLanguageModes: [.v6]
 )
 
@@ -366,8 +397,8 @@ let fuzzed: [Target.Dependency] = [
 let hasFuzzer = Context.environment["MESH_FUZZING"] != nil
 let fuzzTargets: Target =
   hasFuzzer
-  ? .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict)
-  : .testTarget(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict)
+  ? .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/FuzzTargets", swiftSettings: strict)
+  : .testTarget(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/FuzzTargets", swiftSettings: strict)
 package.targets.append(fuzzTargets)
 if hasFuzzer {
   package.targets.append(

@@ -9,7 +9,7 @@ import table
 from rotation import GROUPS, group_of
 from run import ROOT
 
-RINGS = {path.stem.removeprefix("test_"): path for path in (ROOT / "Tests/RealProcesses/rings").glob("test_*.py")}
+RINGS = {path.stem.removeprefix("test_"): path for path in (ROOT / "Tests/Processes/rings").glob("test_*.py")}
 ROTATED = [ring for group in GROUPS for ring in group.rings]
 
 

@@ -14,7 +14,7 @@ import tempfile
 
 from counts import CountedHTTP2, CountedOneHop, CountedTwoHops, count, read_profile
 
-LIST: str = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Sources/mesh-node/function-order.txt")
+LIST: str = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../Sources/mesh-node/function-order.txt")
 # Under load, what runs once for a turn of the event loop is shared by many requests.
 REQUESTS_PER_RUN_MAX: int = 64
 

@@ -3,4 +3,4 @@
 import pathlib
 import sys
 
-sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("harness", "apps")]
+sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[2] / "Processes" / folder) for folder in ("harness", "apps")]

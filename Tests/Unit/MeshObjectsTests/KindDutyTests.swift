@@ -21,7 +21,7 @@ import Testing
   }
 
   private func sample(_ kind: ObjectKind) throws -> Sample {
-    let file = Repository.root.appending(path: "Tests/Kinds/samples.json")
+    let file = Repository.root.appending(path: "Tests/Support/Kinds/samples.json")
     let all = try JSONValue(parsing: [UInt8](try Data(contentsOf: file)), limits: ConfigLimits.keySet).array ?? []
     let samples = all.compactMap { item -> Sample? in
       guard case .object(let members)? = item["object"] else { return nil }
@@ -29,7 +29,7 @@ import Testing
     }
     return try #require(
       samples.first { $0.apiVersions.first == kind.apiVersion && $0.object["kind"]?.string == kind.documentKind },
-      "add one to Tests/Kinds/samples.json")
+      "add one to Tests/Support/Kinds/samples.json")
   }
 
   private func object(_ kind: ObjectKind) throws -> MeshObject {

@@ -14,7 +14,7 @@ import time
 
 from builds import Build, builds
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "RealProcesses", "harness"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Processes/harness"))
 from mesh import Mesh, eventually  # noqa: E402
 
 HTTP, GRPC, TCP, TLS = 8080, 8082, 8084, 8443

@@ -36,7 +36,7 @@ import harness_path  # noqa: F401
 from fleet import APPLICATION_PORT, AT_ONCE, FOUNDERS, WORKLOADS, Application, ApplicationServer, Fleet, Node, apply, wait_for_calls
 from namespaces import obstacle
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "Load"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "Load"))
 from page import setting, version_of, write_block  # noqa: E402
 
 INSIDE: str = "MESH_BENCH_NAMESPACE"

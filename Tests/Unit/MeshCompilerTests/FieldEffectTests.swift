@@ -2,7 +2,7 @@ import Testing
 
 @testable import MeshObjects
 
-/// Holds docs/reference/fields.md to its word. Each field of the objects in Tests/Fields is removed or changed: that changes the snapshot,
+/// Holds docs/reference/fields.md to its word. Each field of the objects in Tests/Support/Fields is removed or changed: that changes the snapshot,
 /// or the field has a finding and the page calls it kept, or the page lists it among those that need no effect.
 @Suite struct FieldEffectTests {
   private struct Field: Hashable {
@@ -89,7 +89,7 @@ import Testing
         let own = outcomes.filter { kinds.contains($0.key.kind) && $0.key.names.contains(name) }
         let isKept = row.callsKept || own.keys.contains { field in exempt.contains { isCovered(field, by: $0) } }
         if own.isEmpty {
-          Issue.record("\(row.section): no scene of Tests/Fields has \(name)")
+          Issue.record("\(row.section): no scene of Tests/Support/Fields has \(name)")
         } else if !isKept, !own.values.contains(.effective), own.values.contains(where: { $0 != .fixed }) {
           Issue.record("\(row.section): \(name) is called honoured, and changes nothing")
         }
@@ -108,7 +108,7 @@ import Testing
 
   /// The most that each field does in any scene.
   private static func outcomes() throws -> [Field: Outcome] {
-    let surroundings = Fixture.changeSet(try FieldScene.text(of: "Tests/Fields/surroundings.yaml")).objects
+    let surroundings = Fixture.changeSet(try FieldScene.text(of: "Tests/Support/Fields/surroundings.yaml")).objects
     var outcomes: [Field: Outcome] = [:]
     for scene in try FieldScene.all() {
       let decoded = scene.documents.map(FieldScene.decode)

@@ -23,7 +23,7 @@ mkdir -p .build/tools/some
 def tree(tmp_path):
     """A copy of the scripts, so that nothing is installed into the repository."""
     shutil.copytree(ROOT / "scripts", tmp_path / "scripts")
-    shutil.copytree(ROOT / "Tests/RealProcesses/harness", tmp_path / "Tests/RealProcesses/harness")
+    shutil.copytree(ROOT / "Tests/Processes/harness", tmp_path / "Tests/Processes/harness")
     return tmp_path
 
 
@@ -78,7 +78,7 @@ def git(folder, *arguments):
 
 def test_an_earlier_version_is_skipped_only_where_history_is_missing(tree, tmp_path_factory):
     def prepare(folder, source):
-        done = subprocess.run([sys.executable, folder / "Tests/RealProcesses/harness/earlier.py", source], capture_output=True, text=True)
+        done = subprocess.run([sys.executable, folder / "Tests/Processes/harness/earlier.py", source], capture_output=True, text=True)
         return done.returncode, done.stdout + done.stderr
 
     git(tree, "init")

@@ -26,13 +26,13 @@ import Testing
   }
 
   @Test func `each code that top can show has a fault in the ring`() throws {
-    let ring = try String(contentsOf: Repository.root.appending(path: "Tests/RealProcesses/harness/faults.py"), encoding: .utf8)
+    let ring = try String(contentsOf: Repository.root.appending(path: "Tests/Processes/harness/faults.py"), encoding: .utf8)
     // Every start and stop has the first two, and only another version reports the third.
     let shown = Problem.Code.allCases.filter { $0.entry.severity > .info && ![.starting, .stopping, .other].contains($0) }
     // These need a host with systemd.
     let onHosts = [Problem.Code.strangerOnPort: "stateful", .attachedContainer: "engines"]
     for (code, name) in onHosts {
-      let file = Repository.root.appending(path: "Tests/RealProcesses/rings/test_\(name).py")
+      let file = Repository.root.appending(path: "Tests/Processes/rings/test_\(name).py")
       #expect(try String(contentsOf: file, encoding: .utf8).contains("\"\(code.rawValue)\" in problems("))
     }
     #expect(Set(shown.filter { !ring.contains("@fault(\"\($0.rawValue)\"") }) == Set(onHosts.keys))

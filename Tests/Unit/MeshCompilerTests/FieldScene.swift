@@ -7,7 +7,7 @@ import Testing
 @testable import MeshObjects
 @testable import SnapshotModel
 
-/// Objects of Tests/Fields that are compiled together, and in which single fields are changed.
+/// Objects of Tests/Support/Fields that are compiled together, and in which single fields are changed.
 struct FieldScene {
   let name: String
   let documents: [YAMLNode]
@@ -17,8 +17,8 @@ struct FieldScene {
   }
 
   static func all() throws -> [FieldScene] {
-    try FileManager.default.contentsOfDirectory(atPath: Repository.path("Tests/Fields")).sorted()
-      .filter { $0 != "surroundings.yaml" }.flatMap { try text(of: "Tests/Fields/\($0)").split(separator: "# Scene: ") }
+    try FileManager.default.contentsOfDirectory(atPath: Repository.path("Tests/Support/Fields")).sorted()
+      .filter { $0 != "surroundings.yaml" }.flatMap { try text(of: "Tests/Support/Fields/\($0)").split(separator: "# Scene: ") }
       .map { part in
         let (documents, error) = YAMLParser.parse(Array(part.drop { $0 != "\n" }.utf8))
         #expect(error == nil, "\(part.prefix(40))")

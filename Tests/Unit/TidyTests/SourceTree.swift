@@ -29,7 +29,7 @@ struct SourceFile: Sendable, CustomTestStringConvertible {
   var target: String { String(path.split(separator: "/")[targetDepth]) }
   /// The folder that holds the folder of its target, such as `Sources/Libraries/DataPlane`.
   var group: String { path.split(separator: "/")[..<targetDepth].joined(separator: "/") }
-  private var targetDepth: Int { path.hasPrefix("Sources/Libraries/") ? 3 : 1 }
+  private var targetDepth: Int { path.hasPrefix("Sources/Libraries/") ? 3 : path.hasPrefix("Tests/") ? 2 : 1 }
   var testDescription: String { path }
 
   /// The modules that this file imports.

@@ -35,23 +35,23 @@ import Testing
       token: "fatalError(", instead: "an error, or preconditionFailure with the broken rule in words",
       exceptions: [
         "Tests/Fuzz/": "a broken promise has to end the fuzzer, with its words in a release build as well",
-        "Tests/ProxyTests/TestMesh.swift": "a fixture whose constants are wrong cannot go on",
-        "Tests/TransportTests/LinkNetworkTests.swift": "a fixture whose constants are wrong cannot go on",
+        "Tests/Unit/ProxyTests/TestMesh.swift": "a fixture whose constants are wrong cannot go on",
+        "Tests/Unit/TransportTests/LinkNetworkTests.swift": "a fixture whose constants are wrong cannot go on",
       ]),
     Ban(
       token: " print(", instead: "Terminal in the command line, NodeLog in a node",
       exceptions: [
         "Sources/BookinfoDemo/BookinfoDemo.swift": "the demo application's own --help",
-        "Tests/BenchActors/": "a program of its own, which prints what it measured",
-        "Tests/BenchCompile/": "a program of its own, which prints what it measured",
-        "Tests/ConformanceTests/": "numbers seen, for the reader of the run",
-        "Tests/TelemetryTests/RequestMetricsTests.swift": "times that are measured, for the reader of the run",
-        "Tests/MeshObjectsTests/ConformanceTests.swift": "counts of a corpus, for the reader of the run",
-        "Tests/MeshCompilerTests/GatewayStatusConformanceTests.swift": "counts of a corpus, for the reader of the run",
-        "Tests/TrafficTests/AuthorizationConformanceTests.swift": "counts of a corpus, for the reader of the run",
-        "Tests/TrafficTests/TokenConformanceTests.swift": "counts of a corpus, for the reader of the run",
-        "Tests/MeshCompilerTests/ScaleTests.swift": "a measured time, for the reader of the run",
-        "Tests/Simulate/": "a program of its own, which prints what it found",
+        "Tests/Benchmarks/BenchActors/": "a program of its own, which prints what it measured",
+        "Tests/Benchmarks/BenchCompile/": "a program of its own, which prints what it measured",
+        "Tests/Processes/ConformanceTests/": "numbers seen, for the reader of the run",
+        "Tests/Unit/TelemetryTests/RequestMetricsTests.swift": "times that are measured, for the reader of the run",
+        "Tests/Unit/MeshObjectsTests/ConformanceTests.swift": "counts of a corpus, for the reader of the run",
+        "Tests/Unit/MeshCompilerTests/GatewayStatusConformanceTests.swift": "counts of a corpus, for the reader of the run",
+        "Tests/Unit/TrafficTests/AuthorizationConformanceTests.swift": "counts of a corpus, for the reader of the run",
+        "Tests/Unit/TrafficTests/TokenConformanceTests.swift": "counts of a corpus, for the reader of the run",
+        "Tests/Unit/MeshCompilerTests/ScaleTests.swift": "a measured time, for the reader of the run",
+        "Tests/Simulation/Simulate/": "a program of its own, which prints what it found",
       ]),
     Ban(
       token: " exit(", instead: "cl_end_process: the clean-up of libraries would free what other threads still use",
@@ -63,8 +63,8 @@ import Testing
     Ban(
       token: "usleep(", instead: "a condition that is awaited",
       exceptions: [
-        "Tests/ConformanceTests/": "the pause between two polls of a condition, on a blocking thread",
-        "Tests/ProxyTests/ProtocolDetectionTests.swift": "a client's silence, longer at each try, is what is tested",
+        "Tests/Processes/ConformanceTests/": "the pause between two polls of a condition, on a blocking thread",
+        "Tests/Unit/ProxyTests/ProtocolDetectionTests.swift": "a client's silence, longer at each try, is what is tested",
       ]),
     Ban(token: "SystemRandomNumberGenerator", instead: "a SeededGenerator that is passed in", targets: pureTargets),
     Ban(token: ".random(", instead: "a SeededGenerator that is passed in", targets: pureTargets),
@@ -84,7 +84,7 @@ import Testing
 
   @Test(arguments: bans) func noFileUses(ban: Ban) {
     let judged = SourceTree.files.filter { file in
-      !file.path.hasPrefix("Tests/TidyTests/") && ban.targets?.contains(file.target) != false
+      !file.path.hasPrefix("Tests/Unit/TidyTests/") && ban.targets?.contains(file.target) != false
         && !ban.exceptions.keys.contains(where: file.path.hasPrefix)
     }
     for file in judged where file.has(ban.token) {
@@ -207,15 +207,16 @@ import Testing
     ("Simulation", ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"]),
     ("Simulate", ["Primitives", "Simulation", "Networking", "Transport", "Glibc", "Dispatch"]),
     (
-      "Fuzz",
+      "FuzzTargets",
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
-        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
+        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "Glibc", "Synchronization",
         "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites", "Controllers", "Problems",
         "CNGHTTP2",
       ]
     ),
+    ("Runner", ["FuzzTargets", "Glibc"]),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),
     ("BenchActors", ["Primitives", "Networking", "Transport", "Distributed", "Glibc", "Synchronization"]),
     ("BenchCompile", ["Primitives", "SnapshotModel", "MeshObjects", "MeshCompiler", "Proxy", "Glibc"]),
@@ -254,7 +255,7 @@ import Testing
   /// File → why it may be longer.
   static let longFiles: [String: String] = [
     "Sources/Libraries/DataPlane/Proxy/HTTP1/HTTP1Downstream.swift": "one connection's states, kept in one place",
-    "Tests/Simulation/RaftCluster.swift": "one simulated cluster with its faults, kept in one place",
+    "Tests/Simulation/Simulation/RaftCluster.swift": "one simulated cluster with its faults, kept in one place",
   ]
 
   @Test func filesAreShortEnoughToRead() {

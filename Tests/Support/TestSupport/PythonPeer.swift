@@ -15,5 +15,5 @@ public enum PythonPeer {
     return process.output.split(separator: "\n").last.map(String.init)
   }
 
-  public static func script(_ name: String) -> String { Repository.path("Tests/RealProcesses/apps/\(name).py") }
+  public static func script(_ name: String) -> String { Repository.path("Tests/Processes/apps/\(name).py") }
 }

@@ -168,7 +168,7 @@ class Site:
 def installed(kind) -> list[Build]:
     """Brings Debian's version of a peer that has none, where that is possible."""
     if not kind.builds():
-        subprocess.run([os.path.join(HERE, "..", "..", "scripts", "install-packages"), "--no-password", *kind.packages], stdout=sys.stderr)
+        subprocess.run([os.path.join(HERE, "../../../scripts/install-packages"), "--no-password", *kind.packages], stdout=sys.stderr)
         builds.cache_clear()
     return kind.builds()
 
@@ -246,7 +246,7 @@ class Bench:
 
 def source_version() -> str:
     """bench-actors has no version of its own: make builds it from this tree."""
-    return re.search(r'let version = "([^"]+)"', Path(HERE, "..", "..", "Sources", "Nodes", "MeshVersion.swift").read_text())[1]
+    return re.search(r'let version = "([^"]+)"', Path(HERE, "../../../Sources/Nodes/MeshVersion.swift").read_text())[1]
 
 
 def main():
