@@ -9,18 +9,18 @@ FORMATTED := Sources Tests Package.swift
 NO_DEBUG_INFO := -debug-info-format none
 DEMO_BUILD := -c release --static-swift-stdlib $(NO_DEBUG_INFO) --scratch-path .build/demo
 # Runs Python with the modules that are named, or says in a line why that is impossible.
-python = @python=$$(scripts/find-python $(1)) || { echo "skipped: $$python"; exit 0; }; set -x; "$$python"
+python = @python=$$(scripts/install/find-python $(1)) || { echo "skipped: $$python"; exit 0; }; set -x; "$$python"
 # The program that rings test. One that is given is not built.
 PROGRAM := $(RELEASE)/mesh-node
 BUILT := $(if $(filter command line,$(origin PROGRAM)),,build)
 # Runs rings of Tests/Processes/rings, or their cases whose names have CASE in them.
-rings = scripts/rings $(PROGRAM) $(1) $(if $(CASE),-k "$(CASE)") $(OPTIONS)
-stages = @python=$$(scripts/find-python) || { echo "error: $$python"; exit 1; }; exec "$$python" Tests/Stages/run.py
+rings = scripts/test/rings $(PROGRAM) $(1) $(if $(CASE),-k "$(CASE)") $(OPTIONS)
+stages = @python=$$(scripts/install/find-python) || { echo "error: $$python"; exit 1; }; exec "$$python" scripts/test/stages/run.py
 # Runs a program, or says in a line that it is missing.
 where_there = @command -v $(1) >/dev/null || { echo "skipped: $(1) is missing"; exit 0; }; set -x; $(1)
-# Where scripts/install-tools puts what Debian does not have.
+# Where scripts/install/tools puts what Debian does not have.
 export PATH := $(CURDIR)/.build/tools/bin:$(PATH)
-compile := scripts/compile
+compile := scripts/build/compile
 say = @printf '\n\033[1m== %s\033[0m\n' "$(1)"
 
 # No target is a file.
@@ -47,13 +47,13 @@ build: libraries ## build the programs into .build/release
 	@ln -sfn release .build/bin
 
 package: build ## the Debian package, an apt repository, an RPM, a tarball and checksums, into .build/package
-	scripts/release $(RELEASE)/mesh-node .build/package
+	scripts/package/release $(RELEASE)/mesh-node .build/package
 
 test: libraries ## lint, build, and run all suites and the rings; ends with a table: STAGES="name name", TURN=group
 	$(stages) $(STAGES)
 
 unit: libraries ## build one Swift suite and only what it imports, and run it: T=Target [CASE=words]
-	@scripts/unit "$(T)" "$(CASE)"
+	@scripts/test/unit "$(T)" "$(CASE)"
 
 check: export MESH_INSTALL_NOTHING := 1
 check: ## lint and the quick pure suites; installs nothing
@@ -63,7 +63,7 @@ rings: $(BUILT) ## tests with real processes: RING=name, CASE=words, PROGRAM=pat
 	$(call rings,$(RING))
 
 tour: build ## run the scripted check of routing, faults and failover
-	scripts/run-tour $(RELEASE)/mesh-node
+	scripts/test/tour $(RELEASE)/mesh-node
 
 clients: $(BUILT) ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
 	PYTHON_MODULES="grpc websockets" $(call rings,clients -s --timed)
@@ -84,25 +84,25 @@ shop: $(BUILT) ## a shop of Debian's packages without and with the mesh: what di
 	$(call rings,shop --whole)
 
 bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
-	@scripts/install-tools dnsperf nginx wrk
+	@scripts/install/tools dnsperf nginx wrk
 	$(call python) Tests/Benchmarks/nodes/capture_bench.py $(RELEASE)/mesh-node
 
 bench-user-check: build ## the CPU that a hardened node spends on finding a client's user
-	@scripts/install-tools nginx wrk
+	@scripts/install/tools nginx wrk
 	$(call python) Tests/Benchmarks/nodes/user_check_bench.py $(RELEASE)/mesh-node
 
 xds: $(BUILT) ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
 	$(call rings,xds gateway_api xds_authorization --envoy)
 
 bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
-	scripts/with-xds-clients Tests/Benchmarks/nodes/xds_bench.py $(RELEASE)/mesh-node
+	scripts/test/with-xds-clients Tests/Benchmarks/nodes/xds_bench.py $(RELEASE)/mesh-node
 
 xds-schema: ## generate the field numbers of the Envoy messages that Sources/Libraries/Management/EnvoyAPI names
-	scripts/with-xds-clients Tests/Processes/xds_schema.py
+	scripts/test/with-xds-clients scripts/build/xds_schema.py
 	swift format -i -r Sources/Libraries/Management/EnvoyAPI/Messages/V3
 
 filters: $(BUILT) ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
-	$(if $(MEASURE),scripts/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
+	$(if $(MEASURE),scripts/test/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
 
 login: $(BUILT) ## logins with Glewlwyd, also through restarts and without quorum, beside oauth2-proxy where that is installed
 	$(call rings,login login_life -s --timed)
@@ -204,17 +204,17 @@ chaos-bootstrap: $(BUILT) ## an operator's life on hosts with systemd, bootstrap
 	$(call rings,chaos_bootstrap -s --minutes=$(or $(MINUTES),10) $(if $(SEED),--seed=$(SEED)))
 
 conformance: libraries debug ## Istio's and the Gateway API's own cases, counted by suite: MESH_CONFORMANCE=FOLDER
-	scripts/conformance $(CHECKED)/mesh-node
+	scripts/test/conformance $(CHECKED)/mesh-node
 
 corpus: $(BUILT) ## what of a folder of other people's YAML is in force, without effect or refused: FOLDER=path
 	@[ -n "$(FOLDER)" ] || { echo "error: name the folder: make corpus FOLDER=path"; exit 2; }
 	@$(PROGRAM) analyze --summary $(OPTIONS) "$(patsubst ~/%,$(HOME)/%,$(FOLDER))" || [ $$? = 79 ]
 
 fuzz: libraries ## fuzz what reads bytes from the network: SECONDS=n for each target, TARGET=x for one
-	scripts/fuzz $(if $(filter command line environment,$(origin SECONDS)),$(SECONDS),60) $(TARGET)
+	scripts/test/fuzz $(if $(filter command line environment,$(origin SECONDS)),$(SECONDS),60) $(TARGET)
 
 h2spec: build ## run h2spec (in PATH, or $$H2SPEC) against the gateway, cleartext and TLS
-	scripts/h2spec $(RELEASE)/mesh-node
+	scripts/test/h2spec $(RELEASE)/mesh-node
 
 simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
 	$(compile) -c release --product simulate
@@ -235,8 +235,8 @@ mutations: libraries ## show that the simulation catches deliberate faults
 lint: ## check the format of all sources, and scripts for mistakes (shellcheck, ruff, eslint)
 	$(call say,checking the format and the scripts)
 	swift format lint --strict --parallel -r $(FORMATTED)
-	@scripts/install-tools shellcheck ruff eslint
-	$(call where_there,shellcheck) .ci/run scripts/* packaging/scripts/* packaging/ansible/roles/mesh_node/files/*
+	@scripts/install/tools shellcheck ruff eslint
+	$(call where_there,shellcheck) .ci/run $$(find scripts -type f -perm -u+x) packaging/scripts/* packaging/ansible/roles/mesh_node/files/*
 	$(call where_there,ruff) check --quiet
 	$(call where_there,eslint) --format unix Sources/Libraries/Management/Dashboard/Page
 # Only Debian's own node looks for Debian's modules by itself.
@@ -246,7 +246,7 @@ format: ## format all sources
 	swift format -i -r $(FORMATTED)
 
 libraries: ## install the system libraries that are missing
-	@scripts/install-libraries
+	@scripts/install/libraries
 
 load: build
 	$(compile) -c release --static-swift-stdlib --product mesh-load
@@ -260,21 +260,21 @@ earlier:
 	$(if $(COMMITS),$(call python) Tests/Processes/harness/earlier.py $(COMMITS))
 
 tools:
-	@scripts/install-tools openssl ip nft promtool faketime zsh fish
+	@scripts/install/tools openssl ip nft promtool faketime zsh fish
 
 # A test that misses one of these reports it.
 test-packages: tools
-	@scripts/install-tools shellcheck eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol glewlwyd h2load pgrep valgrind
-	@scripts/install-tools pebble knotd knsupdate rpmbuild patchelf $(TOOLS)
-	@[ -e /usr/include/nghttp2/nghttp2.h ] || scripts/install-packages --no-password libnghttp2-dev || true
-	@ldconfig -p | grep -q libluajit-5.1 || scripts/install-packages --no-password libluajit-5.1-2 || true
-	@for modules in "pip pytest" grpc authlib; do scripts/find-python $$modules; done || true
+	@scripts/install/tools shellcheck eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol glewlwyd h2load pgrep valgrind
+	@scripts/install/tools pebble knotd knsupdate rpmbuild patchelf $(TOOLS)
+	@[ -e /usr/include/nghttp2/nghttp2.h ] || scripts/install/packages --no-password libnghttp2-dev || true
+	@ldconfig -p | grep -q libluajit-5.1 || scripts/install/packages --no-password libluajit-5.1-2 || true
+	@for modules in "pip pytest" grpc authlib; do scripts/install/find-python $$modules; done || true
 
 test-downloads:
 	$(call python,pip pytest) Tests/Processes/harness/needs.py
 
 test-stages:
-	$(call python,pytest) -m pytest Tests/Stages
+	$(call python,pytest) -m pytest scripts/test/stages
 
 clean: ## remove what was built; data and logs of the demo stay in .mesh
 	rm -rf .build

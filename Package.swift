@@ -387,7 +387,7 @@ let package = Package(
 )
 
 // Fuzz targets call internal parsers (`@testable`), which a plain release build hides. So they are a test target, except where
-// `scripts/fuzz` builds libFuzzer's program with testing enabled.
+// `scripts/test/fuzz` builds libFuzzer's program with testing enabled.
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
@@ -405,7 +405,7 @@ if hasFuzzer {
     .executableTarget(name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Runner", swiftSettings: strict))
 }
 
-// Two fuzz targets compare our HTTP/2 with nghttp2. `scripts/compile` looks for its header, since SwiftPM caches what this file finds.
+// Two fuzz targets compare our HTTP/2 with nghttp2. `scripts/build/compile` looks for its header, since SwiftPM caches what this file finds.
 if Context.environment["MESH_WITHOUT_NGHTTP2"] == nil {
   package.targets += group(
     "Sources/Libraries/Base/Systems",
@@ -434,7 +434,7 @@ if let suites = Context.environment["MESH_SUITES"]?.split(separator: " ").map(St
   package.products.removeAll { !wanted.contains($0.name) }
 }
 
-// `scripts/compile` writes no index, but SwiftPM reads that of the test targets to look for XCTest cases.
+// `scripts/build/compile` writes no index, but SwiftPM reads that of the test targets to look for XCTest cases.
 if let store = Context.environment["MESH_INDEX_STORE"] {
   for target in package.targets where target.isTest {
     target.swiftSettings?.append(.unsafeFlags(["-index-store-path", store, "-index-ignore-system-modules"]))

@@ -60,7 +60,7 @@ def last_release(pytestconfig, mesh_node):
 def own_network():
     """Where that is possible, rings share no port with anything else and have no route to the outside. Gives the obstacle, if any."""
     if os.geteuid() == 0:
-        needs.script("install-tools", "ip")
+        needs.install("tools", "ip")
     obstacle = namespaces.obstacle()
     with contextlib.nullcontext() if obstacle else namespaces.own_network():
         yield obstacle

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// Blocks of help text, wrapped at the width of the terminal. `scripts/manual-page` reads this layout.
+/// Blocks of help text, wrapped at the width of the terminal. `scripts/package/manual-page` reads this layout.
 struct HelpPage {
   private static let widthMin: Int = 40
   /// Longer lines are hard to read, however wide the window is.

@@ -168,7 +168,7 @@ class Site:
 def installed(kind) -> list[Build]:
     """Brings Debian's version of a peer that has none, where that is possible."""
     if not kind.builds():
-        subprocess.run([os.path.join(HERE, "../../../scripts/install-packages"), "--no-password", *kind.packages], stdout=sys.stderr)
+        subprocess.run([os.path.join(HERE, "../../../scripts/install/packages"), "--no-password", *kind.packages], stdout=sys.stderr)
         builds.cache_clear()
     return kind.builds()
 

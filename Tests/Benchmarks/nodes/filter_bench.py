@@ -1,6 +1,6 @@
 """The cost of an empty plug-in, or with --stalls the waits beside one that loops. It needs wrk and a release build.
 
-usage: scripts/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py MESH-NODE [--stalls]
+usage: scripts/test/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py MESH-NODE [--stalls]
 """
 
 import argparse

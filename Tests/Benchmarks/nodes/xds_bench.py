@@ -1,6 +1,6 @@
 """How long the change of an endpoint takes to reach many xDS clients of one node, and the node's memory.
 
-usage: scripts/with-xds-clients Tests/Benchmarks/nodes/xds_bench.py PATH/mesh-node [CLIENTS [SERVICES]]
+usage: scripts/test/with-xds-clients Tests/Benchmarks/nodes/xds_bench.py PATH/mesh-node [CLIENTS [SERVICES]]
 
 Each client has a connection of its own and subscribes like an Envoy sidecar: to all clusters, endpoints, listeners, routes and secrets.
 All belong to one workload. The time runs from the start of `mesh-node apply` until the last client has read the new endpoint.

@@ -5,7 +5,7 @@ struct Mutator {
   let corpus: [[UInt8]]
   var random: SeededGenerator
 
-  /// As `scripts/fuzz` tells libFuzzer.
+  /// As `scripts/test/fuzz` tells libFuzzer.
   private static let bytesMax = 4_096
   private static let extremeTexts = [
     "0", "-1", "255", "65535", "65536", "2147483647", "4294967295", "4294967296", "9223372036854775807", "-9223372036854775808",

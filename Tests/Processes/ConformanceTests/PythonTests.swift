@@ -3,10 +3,10 @@ import Glibc
 import TestSupport
 import Testing
 
-/// `scripts/find-python`: tests run with the Python that their modules were installed for.
+/// `scripts/install/find-python`: tests run with the Python that their modules were installed for.
 @Suite struct PythonTests {
   private let folder = "\(FileManager.default.temporaryDirectory.path)/find-python-\(UInt32.random(in: .min ... .max))"
-  private static let script = Repository.path("scripts/find-python")
+  private static let script = Repository.path("scripts/install/find-python")
   /// A module that no Python has.
   private static let module = "module_of_this_test"
 

@@ -5,7 +5,8 @@ import Testing
 
 extension ProcessTests {
   /// Policies whose decision a real service makes: grpcio's server with protobuf's own library, and Python's for HTTP.
-  @Suite(.enabled(if: PythonPeer.withGRPC != nil, "scripts/find-python grpc finds no Python with grpcio")) struct Authorizers {
+  @Suite(.enabled(if: PythonPeer.withGRPC != nil, "scripts/install/find-python grpc finds no Python with grpcio"))
+  struct Authorizers {
     private static let objects = """
       apiVersion: v1
       kind: ConfigMap

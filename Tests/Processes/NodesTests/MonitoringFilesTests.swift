@@ -158,7 +158,7 @@ struct MonitoringFilesTests {
   }
 }
 
-/// On the path, or where scripts/install-tools puts it.
+/// On the path, or where scripts/install/tools puts it.
 private let promtool: String? = {
   let own = Repository.path(".build/tools/bin")
   let path = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)

@@ -66,7 +66,7 @@ extension ProcessTests {
       }
     }
 
-    @Test(.enabled(if: PythonPeer.withGRPC != nil, "scripts/find-python grpc finds no Python with grpcio"))
+    @Test(.enabled(if: PythonPeer.withGRPC != nil, "scripts/install/find-python grpc finds no Python with grpcio"))
     func `a rate-limit service decides as long as it runs`() throws {
       let python = try #require(PythonPeer.withGRPC)
       let cluster = try start()

@@ -5,7 +5,8 @@ import Testing
 
 extension ProcessTests {
   /// Traces that a real collector gets: grpcio's server with protobuf's own library.
-  @Suite(.enabled(if: PythonPeer.withGRPC != nil, "scripts/find-python grpc finds no Python with grpcio")) struct Tracing {
+  @Suite(.enabled(if: PythonPeer.withGRPC != nil, "scripts/install/find-python grpc finds no Python with grpcio"))
+  struct Tracing {
     private static let objects = """
       apiVersion: v1
       kind: ConfigMap

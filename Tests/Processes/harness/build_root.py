@@ -51,4 +51,4 @@ class BuildRoot:
         self.run("test ! -e /usr/include/nghttp2")
         # Other rings wait for real clocks meanwhile.
         self.run("nice -n 19 make build-demo")
-        self.run("scripts/run-tour .build/bin/mesh-node")
+        self.run("scripts/test/tour .build/bin/mesh-node")

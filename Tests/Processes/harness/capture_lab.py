@@ -40,7 +40,7 @@ def obstacle():
     if reason := namespaces.bridge_obstacle() or debian.prepare():
         return reason
     with namespaces.machine_network():
-        subprocess.run([ROOT / "scripts/install-tools", *TOOLS], check=True)
+        subprocess.run([ROOT / "scripts/install/tools", *TOOLS], check=True)
     if missing := [tool for tool in TOOLS if not shutil.which(tool)]:
         return f"missing: {', '.join(missing)}"
     probe = 'table inet t { flags owner; chain c { type filter hook prerouting priority 0; tcp dport 1 socket cgroupv2 level 1 "." tproxy to :1; }; }'
@@ -110,7 +110,7 @@ class Lab(contextlib.ExitStack):
 
     def start(self):
         """From here on this process has left the machine's network. n2 is the only voter, so n1 may fail."""
-        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {shlex.join([f'{ROOT}/scripts/package', self.program, self.directory])}")
+        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {shlex.join([f'{ROOT}/scripts/package/deb', self.program, self.directory])}")
         self.become_outside_host()
         self.n1, self.n2 = self.add_host("n1", N1, N1_V6), self.add_host("n2", N2, N2_V6)
         self.n2.run(f"mesh-node bootstrap lab --address {N2}")

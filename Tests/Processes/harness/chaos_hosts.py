@@ -151,7 +151,7 @@ class ChaosNetwork(contextlib.ExitStack):
         super().__enter__()
         self.directory = self.enter_context(tempfile.TemporaryDirectory(prefix="mesh-chaos-"))
         self.callback(lambda: [self.discard(host) for host in list(self.hosts)])
-        subprocess.run([ROOT / "scripts/package", self.program, self.directory], check=True, stdout=subprocess.DEVNULL,
+        subprocess.run([ROOT / "scripts/package/deb", self.program, self.directory], check=True, stdout=subprocess.DEVNULL,
                        env={**os.environ, "DPKG_DEB_COMPRESSOR_TYPE": "none"})
         machine(shutil.which("cc") or "clang", "-shared", "-fPIC", "-O2", "-o", f"{self.directory}/shifted_clock.so", APPS / "shifted_clock.c")
         for bridge in ("hosts", "apart"):

@@ -68,7 +68,7 @@ class DockerHost(shop.Host):
 class ComposeHosts(shop.Shop):
     def open(self) -> None:
         self.directory: str = self.enter_context(tempfile.TemporaryDirectory(prefix="mesh-compose-"))
-        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package {self.program} {self.directory}")
+        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package/deb {self.program} {self.directory}")
         self.enter_context(namespaces.own_host())
         self.become_site()
         self.front: DockerHost = self.add_host("front")

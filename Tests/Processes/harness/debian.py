@@ -100,7 +100,7 @@ def prepare(packages=(), base=IMAGE):
 
 
 def make_image(image):
-    subprocess.run([ROOT / "scripts/install-tools", "debootstrap"], check=True)
+    subprocess.run([ROOT / "scripts/install/tools", "debootstrap"], check=True)
     if not shutil.which("debootstrap"):
         return "debootstrap is missing"
     release, packages = RELEASES[image]

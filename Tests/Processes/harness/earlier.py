@@ -19,7 +19,7 @@ BUILT: pathlib.Path = ROOT / ".build/earlier"
 # What the program is made of.
 INPUTS: tuple[str, ...] = ("Sources", "Package.swift")
 # Whole modules without the optimiser take less than half the time of a debug build. Versions before 0.2.0 know no MESH_DEMO_BUILD.
-BUILD: list[str] = [str(ROOT / "scripts/compile"), "-c", "release", "--product", "mesh-node", "-debug-info-format", "none", "-Xswiftc", "-Onone"]
+BUILD: list[str] = [str(ROOT / "scripts/build/compile"), "-c", "release", "--product", "mesh-node", "-debug-info-format", "none", "-Xswiftc", "-Onone"]
 
 
 class NoHistory(Exception):

@@ -35,8 +35,8 @@ class InstallHosts(contextlib.ExitStack):
         needs.programs("rpmbuild")
         for version in "12":
             environment = os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"}
-            subprocess.check_output([ROOT / "scripts/package", program, self.folder / version, version], env=environment)
-            subprocess.check_output([ROOT / "scripts/package-rpm", self.folder / version])
+            subprocess.check_output([ROOT / "scripts/package/deb", program, self.folder / version, version], env=environment)
+            subprocess.check_output([ROOT / "scripts/package/rpm", self.folder / version])
         subprocess.run(f"ip link add hosts up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
 
     def add(self, with_rpm: bool = False) -> Host:

@@ -58,7 +58,7 @@ INSTALLERS = {
 def install():
     TOOLS.mkdir(parents=True, exist_ok=True)
     for name, requirement in LIBRARIES.items():
-        done = subprocess.run([ROOT / "scripts/install-python-packages", sys.executable, f"kubernetes/{name}", requirement], stdout=subprocess.PIPE, text=True)
+        done = subprocess.run([ROOT / "scripts/install/python-packages", sys.executable, f"kubernetes/{name}", requirement], stdout=subprocess.PIPE, text=True)
         if done.returncode:
             print(done.stdout.strip())
     for name, installer in INSTALLERS.items():

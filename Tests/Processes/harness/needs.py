@@ -1,6 +1,6 @@
 """The things that rings need of the machine. Each function installs what is missing, or skips the cases that called it.
 
-`make test` expects a skip whose reason says "need root", "this machine" or "no conformance data" (Tests/Stages/verdicts.py).
+`make test` expects a skip whose reason says "need root", "this machine" or "no conformance data" (scripts/test/stages/verdicts.py).
 Run as a program, this file downloads everything that the rings of `make test` need.
 """
 
@@ -34,13 +34,13 @@ def skip_if(reason: str | None) -> None:
         pytest.skip(reason, allow_module_level=True)
 
 
-def script(name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+def install(name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     with namespaces.machine_network():
-        return subprocess.run([ROOT / "scripts" / name, *arguments], stdout=subprocess.PIPE, text=True)
+        return subprocess.run([ROOT / "scripts/install" / name, *arguments], stdout=subprocess.PIPE, text=True)
 
 
 def programs(*names: str) -> None:
-    said = script("install-tools", *names).stdout.strip()
+    said = install("tools", *names).stdout.strip()
     missing = [name for name in names if not shutil.which(name)]
     skip_if(f"missing: {', '.join(missing)}; {said}" if missing else None)
 
@@ -48,7 +48,7 @@ def programs(*names: str) -> None:
 @functools.cache
 def xds_packages() -> None:
     """Makes Envoy, grpcio, Envoy's messages, wasmtime, h2 and PyYAML available to this process and its children."""
-    done = script("install-xds-clients", sys.executable)
+    done = install("xds-clients", sys.executable)
     place = done.stdout.strip()
     skip_if(place if done.returncode else None)
     sys.path.insert(1, place)
@@ -58,7 +58,7 @@ def xds_packages() -> None:
 
 def luajit() -> None:
     if not ctypes.util.find_library("luajit-5.1"):
-        done = script("install-packages", "--no-password", "libluajit-5.1-2")
+        done = install("packages", "--no-password", "libluajit-5.1-2")
         skip_if(done.stdout.strip() if done.returncode else None)
 
 

@@ -32,7 +32,7 @@ def with_packages(program):
 
 
 def copy_packages(program, hosts):
-    script = ROOT / "scripts/package"
+    script = ROOT / "scripts/package/deb"
     for version in "12":
         with tempfile.TemporaryDirectory() as folder:
             subprocess.check_output([script, program, folder, version], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})

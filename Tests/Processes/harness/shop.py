@@ -95,7 +95,7 @@ class Shop(contextlib.ExitStack):
     def open(self):
         self.directory = self.enter_context(tempfile.TemporaryDirectory(prefix="mesh-shop-"))
         self.packaging = self.enter_context(
-            subprocess.Popen([ROOT / "scripts/package", self.program, self.directory], env=ENVIRONMENT | {"DPKG_DEB_COMPRESSOR_TYPE": "none"}))
+            subprocess.Popen([ROOT / "scripts/package/deb", self.program, self.directory], env=ENVIRONMENT | {"DPKG_DEB_COMPRESSOR_TYPE": "none"}))
         self.enter_context(namespaces.own_host())
         self.become_site()
         self.store, self.back, self.front = (self.add_host(name) for name in ("store", "back", "front"))

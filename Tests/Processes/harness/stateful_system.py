@@ -95,7 +95,7 @@ class System(contextlib.ExitStack):
 
     def open(self) -> None:
         folder = self.enter_context(tempfile.TemporaryDirectory())
-        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package {self.program} {folder}")
+        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package/deb {self.program} {folder}")
         self.enter_context(namespaces.own_host())
         shell("ip link add hosts up type bridge")
         self.hosts = {name: self.boot(name) for name in ("h1", "h2", "h3")}

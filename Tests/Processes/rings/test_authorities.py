@@ -137,7 +137,7 @@ def test_an_address_that_is_published_late_costs_no_validation(door):
 
 
 def test_lexicon_proves_a_wildcard(door):
-    missing = needs.script("install-packages", "--no-password", "python3-dnspython")
+    missing = needs.install("packages", "--no-password", "python3-dnspython")
     needs.skip_if(missing.stdout.strip() if missing.returncode else None)
     solver = "[{dns01: {webhook: {groupName: mesh-node.io, solverName: lexicon, config: {provider: ddns}}}}]"
     door.store(door.issuer("lexicon", solver), certificate("wild", f"*.{PUBLIC_ZONE}", issuer="lexicon"))

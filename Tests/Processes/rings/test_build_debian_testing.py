@@ -7,6 +7,6 @@ def test_the_demo(tmp_path):
     root = BuildRoot(tmp_path)
     # The rest stays Debian 13's: the toolchain needs a libxml2 that testing no longer has.
     root.install("""sed -i s/trixie/testing/ /etc/apt/sources.list
-        scripts/retry apt-get update -qq --error-on=any
-        scripts/retry apt-get install -y -qq --no-install-recommends libc6-dev g++""")
+        scripts/install/retry apt-get update -qq --error-on=any
+        scripts/install/retry apt-get install -y -qq --no-install-recommends libc6-dev g++""")
     root.check_the_demo()

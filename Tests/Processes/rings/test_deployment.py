@@ -35,7 +35,7 @@ def host(mesh_node):
     needs.skip_if(obstacle())
     with shop.Shop(mesh_node, needs.debian_image(("jq",)), False) as site:
         site.directory = site.enter_context(tempfile.TemporaryDirectory(prefix="mesh-deploy-"))
-        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package {mesh_node} {site.directory}")
+        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package/deb {mesh_node} {site.directory}")
         site.enter_context(namespaces.own_host())
         site.become_site()
         host = shop.Host(site, "front")

@@ -99,7 +99,7 @@ class Reader(BookinfoHosts):
 @pytest.fixture(scope="module")
 def reader(mesh_node, debian_image, own_host):
     with Reader(mesh_node) as reader:
-        subprocess.check_output([ROOT / "scripts/package", mesh_node, reader.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
+        subprocess.check_output([ROOT / "scripts/package/deb", mesh_node, reader.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
         subprocess.run(f"ip link add hosts address 02:00:00:00:01:00 up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
         yield reader
 

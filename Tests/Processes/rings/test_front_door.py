@@ -150,7 +150,7 @@ class Visitor:
 def door(mesh_node: str, debian_image: None, own_host: None) -> Iterator[Door]:
     needs.programs("pebble", "knotd", "glewlwyd", "openssl")
     with Door(mesh_node) as door:
-        subprocess.check_output([ROOT / "scripts/package", mesh_node, door.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
+        subprocess.check_output([ROOT / "scripts/package/deb", mesh_node, door.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
         subprocess.run(f"ip link add hosts address 02:00:00:00:01:00 up type bridge && ip address add {OUTSIDE}/24 dev hosts", shell=True, check=True)
         door.start_peers()
         yield door

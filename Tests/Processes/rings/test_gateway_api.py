@@ -1,7 +1,7 @@
 """The Gateway API's request cases against a running node, and cases of our own in the same form (gateway-cases).
 
 Every Gateway of the suite has an address of its own there; here a node has one. So a case runs with its Gateway alone.
-With --envoy the gateway and the sidecars are Envoys that the node configures. scripts/conformance counts the results.
+With --envoy the gateway and the sidecars are Envoys that the node configures. scripts/test/conformance counts the results.
 """
 
 import os

@@ -36,4 +36,4 @@ def test_every_function_is_there(program):
 
 @pytest.mark.whole
 def test_the_tour(program):
-    subprocess.run([ROOT / "scripts/run-tour", program], check=True)
+    subprocess.run([ROOT / "scripts/test/tour", program], check=True)

@@ -28,14 +28,14 @@ def tree(tmp_path):
 
 
 @pytest.mark.parametrize(("failures", "status", "tries"), [(0, 0, 1), (2, 0, 3), (3, 1, 3)])
-@pytest.mark.parametrize("command", ["install-packages --no-password some", "install-python-packages python some some==1"], ids=["apt", "pip"])
+@pytest.mark.parametrize("command", ["packages --no-password some", "python-packages python some some==1"], ids=["apt", "pip"])
 def test_a_download_is_tried_three_times(tree, command, failures, status, tries):
     programs = {"apt-get": FLAKY, "python": FLAKY, "sudo": '#!/bin/sh\nshift; exec "$@"\n'}
     for name, text in programs.items():
         (tree / name).write_text(text.format(python=sys.executable, folder=tree))
         (tree / name).chmod(0o755)
     environment = {"PATH": f"{tree}:{os.environ['PATH']}", "FAILURES": str(failures), "MESH_RETRY_PAUSES": "0 0"}
-    done = subprocess.run(f"scripts/{command}".split(), cwd=tree, env=environment, capture_output=True, text=True)
+    done = subprocess.run(f"scripts/install/{command}".split(), cwd=tree, env=environment, capture_output=True, text=True)
     assert (done.returncode, (tree / "tries").read_text().count("\n")) == (status, tries), done
     assert ("the mirror is away" in done.stdout) == bool(status)
 
@@ -55,7 +55,7 @@ def test_the_libraries_that_are_missing_are_installed_or_named(tree, managers, s
         (tree / name).write_text(f"#!/bin/sh\n{text}\n")
         (tree / name).chmod(0o755)
     (tree / "calls").touch()
-    done = subprocess.run(["scripts/install-libraries"], cwd=tree, env={"PATH": str(tree), "MESH_INCLUDE_PATH": str(tree)},
+    done = subprocess.run(["scripts/install/libraries"], cwd=tree, env={"PATH": str(tree), "MESH_INCLUDE_PATH": str(tree)},
                           capture_output=True, text=True)
     assert done.returncode == status, done
     assert said in (tree / "calls").read_text() + done.stderr

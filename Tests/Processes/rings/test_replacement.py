@@ -21,7 +21,7 @@ pytestmark = pytest.mark.step
 @pytest.fixture(scope="module")
 def site(mesh_node: str, debian_image: None, own_host: None) -> Iterator[BookinfoHosts]:
     with BookinfoHosts(mesh_node) as site:
-        subprocess.check_output([ROOT / "scripts/package", mesh_node, site.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
+        subprocess.check_output([ROOT / "scripts/package/deb", mesh_node, site.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
         subprocess.run(f"ip link add hosts address 02:00:00:00:01:00 up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
         yield site
 

@@ -44,7 +44,7 @@ def test_it_has_the_files_of_the_debian_package_and_is_reproducible(lab, tmp_pat
     deb = re.findall(r"^-.* \.(/.*)$", subprocess.check_output(["dpkg-deb", "--contents", lab.folder / "1/mesh-node.deb"], text=True), re.MULTILINE)
     assert set(deb) - set(rpm) == {"/usr/share/doc/mesh-node/changelog.gz", "/usr/share/zsh/vendor-completions/_mesh-node"}
     shutil.copy(lab.folder / "1/mesh-node.deb", tmp_path)
-    subprocess.check_output([ROOT / "scripts/package-rpm", tmp_path])
+    subprocess.check_output([ROOT / "scripts/package/rpm", tmp_path])
     assert filecmp.cmp(tmp_path / "mesh-node.rpm", lab.folder / "1/mesh-node.rpm", shallow=False)
 
 

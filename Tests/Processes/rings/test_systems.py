@@ -17,7 +17,7 @@ MONITORING = "/usr/share/mesh-node/monitoring"
 @pytest.fixture(scope="module")
 def release(mesh_node, tmp_path_factory):
     folder = tmp_path_factory.mktemp("release")
-    subprocess.run(["env", "DPKG_DEB_COMPRESSOR_TYPE=none", ROOT / "scripts/release", mesh_node, folder], check=True)
+    subprocess.run(["env", "DPKG_DEB_COMPRESSOR_TYPE=none", ROOT / "scripts/package/release", mesh_node, folder], check=True)
     return folder
 
 

@@ -10,7 +10,7 @@ public enum PythonPeer {
     let log = "\(FileManager.default.temporaryDirectory.path)/python-\(UInt32.random(in: .min ... .max))"
     defer { try? FileManager.default.removeItem(atPath: log) }
     let process = try? RunningProcess(
-      ["bash", Repository.path("scripts/find-python")] + modules, log: log, errors: "/dev/null")
+      ["bash", Repository.path("scripts/install/find-python")] + modules, log: log, errors: "/dev/null")
     guard let process, (try? process.ended(within: .seconds(300))) == 0 else { return nil }
     return process.output.split(separator: "\n").last.map(String.init)
   }

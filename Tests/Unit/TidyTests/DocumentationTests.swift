@@ -78,7 +78,7 @@ import Testing
   @Test(arguments: pages) func `every source file and folder that is named exists`(page: Page) {
     for name in page.code where name.wholeMatch(of: /[\w-]+(\/[\w+.-]+)+\/?/) != nil {
       let first = name.prefix { $0 != "/" }
-      // `Proxy/TCP` and `scripts/h2spec`, but not `text/plain` or `NAMESPACE/HOST`.
+      // `Proxy/TCP` and `scripts/test/h2spec`, but not `text/plain` or `NAMESPACE/HOST`.
       let isTarget = first.first?.isUppercase == true && first.contains(where: \.isLowercase)
       guard isTarget || ["HTTP2", "mesh-node", "scripts", "docs"].contains(first) else { continue }
       let paths = Self.groups.map { "\($0)/\(name)" } + [name]

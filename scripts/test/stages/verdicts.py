@@ -17,7 +17,7 @@ SKIPS = [
 # Reasons that no installation removes.
 EXPECTED = re.compile(
     r"no conformance data|(needs?|takes?) (root|namespaces)|root can install|this machine (has no|cannot)|can be made here|on purpose")
-# The closing lines of pytest, Swift Testing and scripts/conformance.
+# The closing lines of pytest, Swift Testing and scripts/test/conformance.
 COUNTS = re.compile(r"^=+ .*?(\d+) passed|^. Test run with (\d+) tests?|^all +(\d+) ", re.M)
 FAILURES = re.compile(r"^(?:FAILED|ERROR|E  |✘ Test .* recorded|Fatal error|\*\*\* |.*\berror: ).*", re.M)
 EXCERPT_LINES, EXCERPT_WIDTH = 12, 300

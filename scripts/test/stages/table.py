@@ -49,11 +49,11 @@ TURN = group_in_turn()
 
 
 def pure(name: str, *choice: str) -> Stage:
-    return Stage(name, "compute", ["scripts/swift-suites", *choice], needs=("debug",))
+    return Stage(name, "compute", ["scripts/test/swift-suites", *choice], needs=("debug",))
 
 
 def suites(name: str, *choice: str) -> Stage:
-    return Stage(name, "clock", ["scripts/in-own-network", "scripts/swift-suites", *choice], needs=("packages", "debug"))
+    return Stage(name, "clock", ["scripts/test/in-own-network", "scripts/test/swift-suites", *choice], needs=("packages", "debug"))
 
 
 def shipped(name: str, *command: str, lanes: int = 1, after: tuple[str, ...] = ()) -> Stage:
@@ -62,7 +62,7 @@ def shipped(name: str, *command: str, lanes: int = 1, after: tuple[str, ...] = (
 
 def ring(name: str, *arguments: str, lanes: int = 1, after: tuple[str, ...] = ()) -> Stage:
     # The cases of a ring share a cluster: once that is broken, each would wait for its own timeout.
-    return shipped(name, "scripts/rings", PROGRAM, *(arguments or [name]), "--maxfail=3", lanes=lanes, after=after)
+    return shipped(name, "scripts/test/rings", PROGRAM, *(arguments or [name]), "--maxfail=3", lanes=lanes, after=after)
 
 
 def in_turn(group: rotation.Group) -> Stage:
@@ -85,7 +85,7 @@ STAGES = [
     pure("protocols", "--filter", PROTOCOLS, "--skip", SIMULATIONS),
     pure("simulations", "--filter", SIMULATIONS),
     Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
-    Stage("package", "compute", ["scripts/release", PROGRAM, ".build/package"], needs=("release",)),
+    Stage("package", "compute", ["scripts/package/release", PROGRAM, ".build/package"], needs=("release",)),
     suites("processes-1", "--filter", PROCESSES_A_TO_G),
     suites("processes-2", "--filter", PROCESSES_H_TO_R),
     suites("processes-3", "--filter", PROCESSES, "--skip", f"{PROCESSES_A_TO_G}|{PROCESSES_H_TO_R}"),
@@ -116,7 +116,7 @@ STAGES = [
     ring("udp", "udp", "error_pages"),
     ring("rights", "rights_users", "rights_teams", "rights_harden"),
     ring("worker-nodes", "rights_workers", "rights_trust"),
-    Stage("conformance", "clock", ["scripts/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
+    Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("dual-stack", "dual_stack", "ipv6_only"),
     ring("moving-address", "moving_address"),
     ring("dashboard"),
@@ -124,16 +124,16 @@ STAGES = [
     ring("upgrade", "upgrade", "preparations", after=("earlier",)),
     # These judge how long failures last, and make load of their own.
     ring("chaos", "history", "chaos", lanes=2),
-    shipped("tour", "scripts/in-own-network", "scripts/run-tour", PROGRAM, lanes=2),
+    shipped("tour", "scripts/test/in-own-network", "scripts/test/tour", PROGRAM, lanes=2),
     # Alone: timers that fire while valgrind waits for the processor would be counted.
-    shipped("counts", "scripts/in-own-network", "make", "-s", "--assume-old=load", "counts", "OPTIONS=--socket-calls",
+    shipped("counts", "scripts/test/in-own-network", "make", "-s", "--assume-old=load", "counts", "OPTIONS=--socket-calls",
             lanes=POOLS["clock"].lanes, after=("debug", "earlier")),
 ]
 
 # `make check` shares the incremental build of `make unit`.
 QUICK_SUITES = " ".join(f"{target}Tests" for target in CONFIGURATION_TARGETS + PROTOCOL_TARGETS)
 QUICK = [
-    Stage("debug", "build", ["env", f"MESH_SUITES={QUICK_SUITES}", "scripts/compile", "--build-tests", "-debug-info-format", "none"]),
+    Stage("debug", "build", ["env", f"MESH_SUITES={QUICK_SUITES}", "scripts/build/compile", "--build-tests", "-debug-info-format", "none"]),
     *(stage for stage in STAGES if stage.name == "lint"),
     *(dataclasses.replace(stage, command=["env", "MESH_TEST_BUILD=.build/debug", *stage.command])
       for stage in STAGES if stage.name in ("configuration", "protocols")),

@@ -14,10 +14,10 @@ ROTATED = [ring for group in GROUPS for ring in group.rings]
 
 
 def rings_of(stage):
-    """Those that its command gives to scripts/rings, itself or in a script."""
+    """Those that its command gives to scripts/test/rings, itself or in a script."""
     words = " ".join(stage.command)
-    words += "".join(f"\n{(ROOT / word).read_text()}" for word in stage.command if word.startswith("scripts/") and word != "scripts/rings")
-    return {ring.replace("-", "_") for names in re.findall(r"scripts/rings \S+((?: \w[\w-]*)+)", words) for ring in names.split()}
+    words += "".join(f"\n{(ROOT / word).read_text()}" for word in stage.command if word.startswith("scripts/") and word != "scripts/test/rings")
+    return {ring.replace("-", "_") for names in re.findall(r"scripts/test/rings \S+((?: \w[\w-]*)+)", words) for ring in names.split()}
 
 
 def test_every_ring_is_in_the_table_or_in_the_rotation():

@@ -17,7 +17,7 @@ import table
 from schedule import Pool, Stage, chosen, next_stage
 from verdicts import FAILED, PASSED, SKIPPED, Result, clock, judge, report
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 LOGS = ".build/stages"
 # For a stage to end its own processes after SIGINT.
 GRACE_SECONDS = 60

@@ -13,9 +13,9 @@ class Group:
     # Of pytest and of conftest.py.
     options: tuple[str, ...] = ()
     lanes: int = 1
-    # PYTHON_MODULES of scripts/rings.
+    # PYTHON_MODULES of scripts/test/rings.
     modules: tuple[str, ...] = ()
-    # For scripts/install-tools. The rings install them too, but a compiler fails when apt replaces a header under it.
+    # For scripts/install/tools. The rings install them too, but a compiler fails when apt replaces a header under it.
     tools: tuple[str, ...] = ()
     # Commits that harness/earlier.py has to build first, besides the last release.
     commits: tuple[str, ...] = ()
