@@ -19,6 +19,8 @@ final class NameServer: Sendable {
   private struct State {
     var records: [String: Record]
     var questions: [String: Int] = [:]
+    var delayMilliseconds: Int32 = 0
+    var hasSeenEDNS = false
   }
 
   static let host = "127.71.9.53"
@@ -58,6 +60,9 @@ final class NameServer: Sendable {
   func questions(for name: String) -> Int { state.withLock { $0.questions[name] ?? 0 } }
   func answer(_ name: String, with record: Record) { state.withLock { $0.records[name] = record } }
 
+  var hasSeenEDNS: Bool { state.withLock { $0.hasSeenEDNS } }
+  func delayAnswers(milliseconds: Int32) { state.withLock { $0.delayMilliseconds = milliseconds } }
+
   private func serve() {
     var buffer = [UInt8](repeating: 0, count: 1500)
     var limit = timeval(tv_sec: 20, tv_usec: 0)
@@ -72,11 +77,28 @@ final class NameServer: Sendable {
       }
       guard count > 12 else { break }
       let reply = reply(to: Array(buffer[..<count]))
-      _ = withUnsafeMutablePointer(to: &peer) { pointer in
-        pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { sendto(descriptor, reply, reply.count, 0, $0, length) }
+      let delay = state.withLock { state in
+        // The count of additional records.
+        if buffer[11] > 0 { state.hasSeenEDNS = true }
+        return state.delayMilliseconds
+      }
+      guard delay > 0 else {
+        send(reply, to: peer)
+        continue
+      }
+      Origin.thread { [peer] in
+        poll(nil, 0, delay)
+        self.send(reply, to: peer)
       }
     }
     close(descriptor)
+  }
+
+  private func send(_ reply: [UInt8], to peer: sockaddr_in) {
+    let length = socklen_t(MemoryLayout<sockaddr_in>.size)
+    _ = withUnsafePointer(to: peer) { pointer in
+      pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { sendto(descriptor, reply, reply.count, 0, $0, length) }
+    }
   }
 
   private func reply(to query: [UInt8]) -> [UInt8] {

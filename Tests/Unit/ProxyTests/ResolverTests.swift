@@ -23,6 +23,16 @@ import Testing
     #expect(server.questions == asked)
   }
 
+  @Test func `a slow name resolves at a server that is usually quick, and no query has EDNS`() async throws {
+    let server = try NameServer(["slow.example": .addresses(v4: ["192.0.2.1"], v6: [], ttl: 60)])
+    let resolver = try Resolver(.listed(server.address))
+    defer { resolver.stop() }
+    for number in 0..<10 { _ = await Self.ask(resolver, "quick-\(number).example") }
+    server.delayAnswers(milliseconds: 900)
+    #expect(await Self.ask(resolver, "slow.example").count == 1)
+    #expect(!server.hasSeenEDNS)
+  }
+
   @Test func `a name that does not exist is not asked for again at once`() async throws {
     let server = try NameServer([:])
     let resolver = try Resolver(.listed(server.address))

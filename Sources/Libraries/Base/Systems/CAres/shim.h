@@ -13,6 +13,28 @@ static inline bool cares_succeeded(int status) { return status == ARES_SUCCESS; 
 /// Whether the name does not exist, or has no address of the family that was asked for.
 static inline bool cares_is_denied(int status) { return status == ARES_ENOTFOUND || status == ARES_ENODATA; }
 
+/// `ares_init_options`, with the behaviour of c-ares 1.18 in later versions too. It goes by the version at run time, because a
+/// package that was built on Debian 12 runs with the c-ares of Debian 13.
+static inline int cares_open(ares_channel *channel, const struct ares_options *given, int mask) {
+  // Later versions append fields, which are zero here.
+  struct {
+    struct ares_options options;
+    char later_fields[256];
+  } padded = {*given, {0}};
+  int version = 0;
+  ares_version(&version);
+  // Without given flags, 1.22 and later send EDNS and cookies, which some name servers and forwarders mishandle.
+  mask |= ARES_OPT_FLAGS;
+  // ARES_OPT_QUERY_CACHE, with a life of zero. The resolver has its own cache, and asks only when it wants a new answer.
+  if (version >= 0x011700) mask |= 1 << 21;
+  // Since 1.32, a server that is usually quick gets 250 ms, whatever the option says. Each try doubles that, so a slow name needs more tries.
+  if (version >= 0x012000) {
+    padded.options.timeout = 250;
+    padded.options.tries = 5;
+  }
+  return ares_init_options(channel, &padded.options, mask);
+}
+
 /// Asks for the addresses of one family of exactly this name. Newer versions of c-ares prefer a call that older ones lack.
 static inline void cares_query(ares_channel channel, const char *name, int is_v6, ares_callback answered, void *argument) {
 #pragma GCC diagnostic push

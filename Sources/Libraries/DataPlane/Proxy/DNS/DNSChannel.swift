@@ -42,7 +42,7 @@ final class DNSChannel: EventHandler {
       options.udp_port = port
       mask |= ARES_OPT_RESOLVCONF | ARES_OPT_UDP_PORT
     }
-    guard cares_succeeded(ares_init_options(&channel, &options, Int32(mask))) else {
+    guard cares_succeeded(cares_open(&channel, &options, Int32(mask))) else {
       throw SystemError("read the resolver's settings", code: EINVAL)
     }
     if case .listed(let servers) = source, !cares_succeeded(ares_set_servers_ports_csv(channel, servers)) {
