@@ -73,7 +73,8 @@ public struct Certificate: Hashable, Sendable {
       throw .tooLarge("the certificate", bytesMax: TLSLimits.certificateBytesMax)
     }
     der = Array(UnsafeBufferPointer(start: encoded, count: Int(count)))
-    guard let from = Self.unixSeconds(X509_get0_notBefore(pointer)), let until = Self.unixSeconds(X509_get0_notAfter(pointer)),
+    guard let from = Self.unixSeconds({ broken in X509_get0_notBefore(pointer).map { ASN1_TIME_to_tm($0, broken) } }),
+      let until = Self.unixSeconds({ broken in X509_get0_notAfter(pointer).map { ASN1_TIME_to_tm($0, broken) } }),
       X509_get_extension_flags(pointer) & UInt32(EXFLAG_INVALID) == 0
     else { throw .malformed("the certificate") }
     notBefore = from
@@ -181,9 +182,10 @@ public struct Certificate: Hashable, Sendable {
   public static func == (a: Certificate, b: Certificate) -> Bool { a.der == b.der }
   public func hash(into hasher: inout Hasher) { der.withUnsafeBytes { hasher.combine(bytes: $0) } }
 
-  private static func unixSeconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64? {
+  /// Takes a function instead of the time, whose type is opaque in OpenSSL 4 and a struct before.
+  private static func unixSeconds(_ convert: (UnsafeMutablePointer<tm>) -> Int32?) -> Int64? {
     var broken = tm()
-    guard let time, ASN1_TIME_to_tm(time, &broken) == 1 else { return nil }
+    guard convert(&broken) == 1 else { return nil }
     return Int64(timegm(&broken))
   }
 
