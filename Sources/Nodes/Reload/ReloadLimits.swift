@@ -25,7 +25,7 @@ public enum ReloadLimits {
   static let silence: Duration = .seconds(8)
   /// Whoever wants longer needs no drain time.
   static let drainMax: Duration = .seconds(24 * 3600)
-  /// For incoming requests to finish at a restart, and again for all others. Other nodes wait three seconds for a connection.
+  /// For incoming requests to finish at a restart, and again for all others. Other nodes wait ten seconds for a connection.
   static let restartDrain: Duration = .seconds(1)
   /// Busy clients are told in this time to open another connection.
   static let keepAliveNotice: Duration = .milliseconds(250)

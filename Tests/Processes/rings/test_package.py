@@ -182,6 +182,17 @@ def test_restart_under_load(hosts):
             settle(hosts)
 
 
+def test_a_slow_restart_under_load(hosts):
+    host = hosts[2]
+    # Longer than other nodes wait for a host that is silent.
+    host.write("/run/systemd/system/mesh-node.service.d/slow.conf", "[Service]\nExecStartPre=sleep 3\n")
+    host.run("systemctl daemon-reload")
+    with Load(GATEWAY):
+        host.run("systemctl restart mesh-node")
+        settle(hosts)
+    host.run("rm -r /run/systemd/system/mesh-node.service.d; systemctl daemon-reload")
+
+
 def test_a_crash_loop_closes_the_ports(hosts):
     host = hosts[1]
     host.run("echo START_OPTIONS=--wrong >>/etc/default/mesh-node")

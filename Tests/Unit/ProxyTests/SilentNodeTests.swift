@@ -17,6 +17,10 @@ import Testing
   private final class Line: Sendable {
     private let isCut = Mutex(false)
     private let ends = Mutex<[Wire]>([])
+    private let isHeld = Mutex(false)
+    /// As the kernel does with new connections until the process that has the port accepts them.
+    func hold(_ isOn: Bool) { isHeld.withLock { $0 = isOn } }
+    var hasConnection: Bool { ends.withLock { !$0.isEmpty } }
     func cut() { isCut.withLock { $0 = true } }
     /// Whether the caller's node has reset its connections. After an orderly close its kernel would go on sending.
     var isReset: Bool {
@@ -44,6 +48,7 @@ import Testing
     func relay(to port: UInt16) -> Origin {
       Origin { _, near in
         self.ends.withLock { $0.append(near) }
+        while self.isHeld.withLock({ $0 }) { poll(nil, 0, 10) }
         let far = Wire.connect(port: port)
         Origin.thread { self.carry(far, near) }
         self.carry(near, far)
@@ -53,7 +58,8 @@ import Testing
 
   /// Runs `calls` against a node whose service has one endpoint of its own, and one on the node behind the line.
   private func withTwoNodes<Result: Sendable>(
-    distant: Origin, here: Origin, retry: RetryPolicy? = .istioDefault, calls: @escaping @Sendable (UInt16, Line) -> Result
+    distant: Origin, here: Origin, retry: RetryPolicy? = .istioDefault, change: (inout TestMesh) -> Void = { _ in },
+    calls: @escaping @Sendable (UInt16, Line) -> Result
   ) async throws -> Result {
     let authority = try MeshHopTests.Authority("n1")
     let bundle = try MeshHopTests.bundle(authority)
@@ -71,6 +77,7 @@ import Testing
     mesh.endpoints = [
       TestMesh.endpoint(distant.port, key: 1, mesh: route, workload: 1), TestMesh.endpoint(here.port, key: 2),
     ]
+    change(&mesh)
     var client = mesh.state()
     client.identities = ProxyIdentities(["default/client@n1": try authority.identity("client", bundle: bundle)])
     let near = try ProxyRuntime(workers: 1, serving: client, seed: 7)
@@ -133,5 +140,37 @@ import Testing
 
   @Test func `without retries a request that a lost node was working on fails`() async throws {
     #expect(try await loseNode(holding: "GET", silently: false, retry: nil).failed > 0)
+  }
+
+  /// Two clusters have only the distant endpoint, whose node is out of sight. The one for `/hurry` has a short `connectTimeout`.
+  private static func addPatientAndHurriedClusters(_ mesh: inout TestMesh) {
+    mesh.endpoints.removeLast()
+    mesh.endpoints[0].health = .unreachable
+    mesh.connectionPool.connectTimeout = .seconds(120)
+    let patient = mesh.cluster()
+    mesh.connectionPool.connectTimeout = .milliseconds(200)
+    mesh.clusters = [patient, mesh.cluster("hurried")]
+    mesh.routes = [
+      TestMesh.route(TestMesh.forward((1, 1)), matches: [RouteMatch(path: .exact(Array("/hurry".utf8)))]), TestMesh.route(),
+    ]
+  }
+
+  @Test func `a request waits for a node that restarts, each as long as its own connectTimeout says`() async throws {
+    let statuses = try await withTwoNodes(
+      distant: .text("distant"), here: .text("here"), change: Self.addPatientAndHurriedClusters
+    ) { port, line in
+      line.hold(true)
+      let patient = TestClient(port: port)
+      patient.wire.send("POST / HTTP/1.1\r\nHost: reviews\r\nContent-Length: 0\r\n\r\n")
+      try? eventually("a connection to the node") { line.hasConnection }
+      let hurried = TestClient(port: port)
+      hurried.wire.send("GET /hurry HTTP/1.1\r\nHost: reviews\r\n\r\n")
+      let refusal = hurried.response()?.status
+      // The restart takes longer than a silent host is waited for.
+      poll(nil, 0, 1_500)
+      line.hold(false)
+      return [refusal, patient.response()?.status]
+    }
+    #expect(statuses == [503, 200])
   }
 }

@@ -177,7 +177,8 @@ extension Exchange {
     var written = (policy ?? limits?.pool)?.connectTimeout ?? snapshot.settings.connectTimeout
     // A caller on this node has a limit of its own, and the application may have a shorter one.
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
-    let timeout = key.connectTimeout(written, attempt.endpoint)
+    let timeout = ConnectTimeout(
+      written: written, isMesh: key.security == .mesh, to: attempt.endpoint, among: cluster?.endpoints ?? [])
     let network = cluster?.discovery == .originalDestination ? caller.port.network : nil
     do throws(ProxyError.ConnectFailure) {
       if http2 {
@@ -189,7 +190,7 @@ extension Exchange {
         let connection = try worker.connector.openUpstream(
           key, to: address, security, policy, load, limits, state, preface: attempt.preface, from: network)
         attempt.upstream = connection
-        try connection?.open(for: self, within: timeout)
+        try connection?.open(for: self, within: timeout.total)
       }
       if attempt.upstream == nil { waitForConnection(policy) }
     } catch {

@@ -44,6 +44,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var touched: [any UpstreamObserver] = []
 
   private var timer = TimerToken.none
+  private(set) var timeout: ConnectTimeout = ConnectTimeout(.zero)
   private var idleSince: Instant
   private let openedAt: Instant
   private var silence: SilenceWatch
@@ -89,13 +90,14 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   /// Watches the connecting socket; waiting requests hear whether it succeeded.
-  func open(within timeout: Duration) throws(ProxyError.ConnectFailure) {
+  func open(within timeout: ConnectTimeout) throws(ProxyError.ConnectFailure) {
     do throws(SystemError) {
       registration = try worker.loop.register(stream.descriptor, self)
     } catch {
       throw .unreachable
     }
-    timer = worker.loop.schedule(after: timeout, self)
+    self.timeout = timeout
+    timer = worker.loop.schedule(after: timeout.forHost, self)
   }
 
   // MARK: Requests
@@ -286,6 +288,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     timer = .none
     let now = worker.loop.now
     switch phase {
+    case .handshake where now < openedAt + timeout.total: return schedule(openedAt + timeout.total - now)
     case .connecting, .handshake: return failed(.connect(.timedOut))
     case .closed: return
     case .ready: break

@@ -11,11 +11,13 @@ struct HTTP2UpstreamPool {
   private var retired: [ObjectIdentifier: HTTP2UpstreamConnection] = [:]
 
   /// A connection that takes a request, or will when it is there. One that is busy is better than one that is not there yet.
-  func connection(for key: UpstreamKey, at now: Instant) -> HTTP2UpstreamConnection? {
+  /// One that may wait for a restart is only for requests whose `timeout` is the same: others would rather go elsewhere.
+  func connection(for key: UpstreamKey, at now: Instant, within timeout: ConnectTimeout? = nil) -> HTTP2UpstreamConnection? {
     guard let candidates = connections[key] else { return nil }
     var best: HTTP2UpstreamConnection?
     for connection in candidates where connection.hasRoom {
       if connection.isReady, now >= connection.bulkUntil { return connection }
+      if !connection.isReady, connection.timeout.waitsForRestart, connection.timeout.total != timeout?.total { continue }
       if best == nil || connection.isReady && best?.isReady == false { best = connection }
     }
     return best

@@ -43,14 +43,15 @@ extension UpstreamConnector {
     var head = try endpoint.connectRequest(from: source, forwardedFor: forwarding.caller.addressText, isUDP: forwarding.isFlow)
     if let service = forwarding.cluster?.service, let line = state.serviceLines[service] { head.headers.set(line) }
     let tunnel = UpstreamTunnel(head, to: address, for: forwarding)
-    let limit = forwarding.cluster?.connectionPool.connectTimeout ?? state.snapshot.settings.connectTimeout
-    try begin(tunnel, target.key, to: address, target.security, within: target.key.connectTimeout(limit, endpoint), state)
+    let written = forwarding.cluster?.connectionPool.connectTimeout ?? state.snapshot.settings.connectTimeout
+    let limit = ConnectTimeout(written: written, isMesh: true, to: endpoint, among: forwarding.cluster?.endpoints ?? [])
+    try begin(tunnel, target.key, to: address, target.security, within: limit, state)
     return tunnel
   }
 
   private func begin(
     _ tunnel: UpstreamTunnel, _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity,
-    within limit: Duration, _ state: ServingState
+    within limit: ConnectTimeout, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) {
     if let place = http2Upstream(key, for: tunnel) { return tunnel.begin(on: place) }
     let made = try openHTTP2Upstream(key, to: address, security, nil, nil, nil, state, within: limit, for: tunnel)
@@ -71,7 +72,7 @@ extension UpstreamConnector {
     let carrier = TLSCarrier(far, worker)
     let tunnel = UpstreamTunnel(head, to: address, for: carrier)
     let key = UpstreamKey(source: state.sourceNumbers[source], endpoint: way.endpoint.key, security: .mesh)
-    let limit = key.connectTimeout(state.snapshot.settings.connectTimeout, way.endpoint)
+    let limit = ConnectTimeout(written: state.snapshot.settings.connectTimeout, isMesh: true, to: way.endpoint, among: [])
     try carrier.open(by: tunnel)
     do throws(ProxyError.ConnectFailure) {
       try begin(tunnel, key, to: address, .mesh(route, source: source), within: limit, state)

@@ -69,11 +69,11 @@ struct UpstreamConnector {
   /// all the connections it may have.
   func openHTTP2Upstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
-    _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: Duration,
+    _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: ConnectTimeout,
     preface: [UInt8] = [], from network: IPAddress? = nil,
     for observer: any UpstreamObserver
   ) throws(ProxyError.ConnectFailure) -> HTTP2Upstream? {
-    func open(within timeout: Duration) throws(ProxyError.ConnectFailure) -> HTTP2UpstreamConnection? {
+    func open(within timeout: ConnectTimeout) throws(ProxyError.ConnectFailure) -> HTTP2UpstreamConnection? {
       guard mayConnect(key, policy, load, limits) else { return nil }
       var terms = UpstreamTerms(policy, load, limits)
       // Between nodes a connection is only ended by its peer's leaving, or by lying idle for as long as its cluster says.
@@ -96,12 +96,14 @@ struct UpstreamConnector {
       }
     }
     let now = worker.loop.now
-    guard let busy = worker.http2Upstreams.connection(for: key, at: now), now < busy.bulkUntil else {
+    let best = worker.http2Upstreams.connection(for: key, at: now, within: timeout)
+    if let best, !best.isReady { return best.reserve(for: observer) }
+    guard let busy = best, now < busy.bulkUntil else {
       return try open(within: timeout)?.reserve(for: observer)
     }
     // The new connection is for later calls: a handshake on a full line would delay this one more than the bulk stream does.
     busy.nextRelief = now + ProxyLimits.connectBesideBulk
-    _ = try? open(within: ProxyLimits.connectBesideBulk)
+    _ = try? open(within: ConnectTimeout(ProxyLimits.connectBesideBulk))
     return busy.reserve(for: observer)
   }
 }

@@ -44,15 +44,6 @@ struct UpstreamKey: Hashable {
     hasher.combine(endpoint ^ UInt64(truncatingIfNeeded: source) &* 0x9E37_79B9_7F4A_7C15)
   }
 
-  /// How long connecting may take, by what is written for the cluster.
-  func connectTimeout(_ written: Duration, _ endpoint: Endpoint?) -> Duration {
-    guard security == .mesh else { return written }
-    if endpoint?.health == .unreachable { return min(written, ProxyLimits.connectOutOfSight) }
-    // The borders need `connectToNode` and more to notice a silent link, and then try another.
-    if endpoint?.mesh?.site != nil { return written }
-    return written == ConnectionPoolPolicy().connectTimeout ? ProxyLimits.connectToNode : written
-  }
-
   /// A number for an address that is no endpoint of a snapshot. Keyed by the process: clients choose the host, and no client
   /// may find two that share connections.
   static func endpoint(_ host: String, _ port: UInt16) -> UInt64 {

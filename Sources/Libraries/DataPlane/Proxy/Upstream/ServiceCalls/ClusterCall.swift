@@ -238,7 +238,9 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     if inboundAdmission == nil, state.fence.refuses(target, of: state.snapshot.clusters[cluster].service, endpoint) {
       return failAttempt(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
     }
-    let timeout = key.connectTimeout(policy.connectTimeout, endpoint)
+    let timeout = ConnectTimeout(
+      written: policy.connectTimeout, isMesh: key.security == .mesh, to: endpoint,
+      among: state.snapshot.clusters[cluster].endpoints)
     do throws(ProxyError.ConnectFailure) {
       if http2 {
         let place = try worker.connector.openHTTP2Upstream(
@@ -249,7 +251,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
         let connection = try worker.connector.openUpstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state)
         upstream = connection
-        try connection?.open(for: self, within: timeout)
+        try connection?.open(for: self, within: timeout.total)
       }
       if upstream == nil { fail(503, .upstreamOverflow, .overflow) }
     } catch {
