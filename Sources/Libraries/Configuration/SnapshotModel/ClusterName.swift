@@ -13,6 +13,14 @@ public struct ClusterName: Sendable {
     (port, subset, host) = (parts[1], parts[2], parts[3])
   }
 
-  /// The host in a name, or else the whole name.
-  public static func host(of name: String) -> String { ClusterName(name)?.host ?? name }
+  private init(host: String) {
+    port = ""
+    subset = ""
+    self.host = host
+  }
+
+  /// The parts of a name. One of another form counts as a host.
+  public static func parts(of name: String) -> ClusterName { ClusterName(name) ?? ClusterName(host: name) }
+
+  public static func host(of name: String) -> String { parts(of: name).host }
 }

@@ -46,9 +46,10 @@ extension ServiceRule {
     switch route.action {
     case .forward(let destinations):
       split = destinations.map { destination in
-        let (subset, host) = (ClusterName(destination.clusterName)?.subset ?? "", ClusterName.host(of: destination.clusterName))
+        let name = ClusterName.parts(of: destination.clusterName)
         return Part(
-          version: subset.isEmpty ? String(host.prefix { $0 != "." }) : subset, percent: destination.percent(of: destinations),
+          version: name.subset.isEmpty ? String(name.host.prefix { $0 != "." }) : name.subset,
+          percent: destination.percent(of: destinations),
           missing: destination.cluster == nil)
       }
     case .redirect(let redirect): extras.append("redirect with \(redirect.status)")

@@ -86,13 +86,13 @@ extension MeshSnapshot {
     for route in tables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).flatMap(\.routes) {
       guard let origin = route.origin, case .forward(let destinations) = route.action else { continue }
       for destination in destinations where destination.cluster == nil {
-        let name = ClusterName(destination.clusterName)
-        let (port, subset, host) = (name?.port ?? "", name?.subset ?? "", name?.host ?? destination.clusterName)
-        let service = services.first { $0.host == host }
+        let name = ClusterName.parts(of: destination.clusterName)
+        let service = services.first { $0.host == name.host }
         found.insert(
           MeshHealth.Facts.MissingDestination(
-            service: service.map { "\($0.namespace)/\($0.name)" } ?? host,
-            destination: service == nil ? host : subset.isEmpty ? "port \(port) of \(host)" : "subset \(subset)",
+            service: service.map { "\($0.namespace)/\($0.name)" } ?? name.host,
+            destination: service == nil
+              ? name.host : name.subset.isEmpty ? "port \(name.port) of \(name.host)" : "subset \(name.subset)",
             object: "\(origin.kind) \(origin.namespace)/\(origin.name)",
             percent: destination.percent(of: destinations)))
       }
