@@ -12,6 +12,7 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")
 from gateway_api import Runner, filled
 
 UPSTREAM = needs.CONFORMANCE / "gateway-api"
+HAS_UPSTREAM = (UPSTREAM / "cases.json").exists()
 SKIPPED_FEATURES = {
     "SupportGatewayInfrastructurePropagation": "a Gateway creates no objects here",
 }
@@ -23,7 +24,7 @@ def gateway_of(case):
 
 def cases_of(folder):
     found = []
-    for test in json.loads(filled(folder / "cases.json")) if folder.exists() else []:
+    for test in json.loads(filled(folder / "cases.json")) if (folder / "cases.json").exists() else []:
         marks = [pytest.mark.skip(reason=f"on purpose: {SKIPPED_FEATURES[name]}") for name in test["features"] if name in SKIPPED_FEATURES]
         numbered = sorted(enumerate(test.get("cases", []) + test.get("weights", [])), key=lambda pair: gateway_of(pair[1]))
         found += [pytest.param(test, case, id=f"{test['test']}-{number}", marks=marks) for number, case in numbered]

@@ -9,7 +9,7 @@ import pathlib
 
 import needs
 import pytest
-from gateway_suite import UPSTREAM, cases_of, check, running
+from gateway_suite import HAS_UPSTREAM, UPSTREAM, cases_of, check, running
 
 OWN = pathlib.Path(__file__).with_name("gateway-cases")
 
@@ -26,7 +26,7 @@ def own(mesh_node, pytestconfig):
     yield from running(mesh_node, OWN, pytestconfig.option.envoy)
 
 
-@pytest.mark.skipif(not UPSTREAM.exists(), reason=needs.NO_CONFORMANCE)
+@pytest.mark.skipif(not HAS_UPSTREAM, reason=needs.NO_CONFORMANCE)
 @pytest.mark.parametrize(("test", "case"), cases_of(UPSTREAM))
 def test_upstream(upstream, test, case):
     check(upstream, test, case)

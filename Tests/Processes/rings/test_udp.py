@@ -185,7 +185,7 @@ def test_the_conformance_cases_of_udproute_pass(mesh_node):
     """Those that send datagrams; GatewayStatusConformanceTests has the checks of their status."""
     import gateway_suite as suite
 
-    if not suite.UPSTREAM.exists():
+    if not suite.HAS_UPSTREAM:
         pytest.skip(needs.NO_CONFORMANCE)
     cases = [case for case in suite.cases_of(suite.UPSTREAM) if case.id.startswith("UDPRoute")]
     assert cases and not any(case.marks for case in cases)
