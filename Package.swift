@@ -2,7 +2,7 @@
 import FoundationEssentials
 import PackageDescription
 
-// Each target imports only what stands above it here; the order is the architecture (see ARCHITECTURE.md).
+// Each target imports only what stands above it here; the order is the architecture (see ARCHITECTURE.md, Targets).
 
 /// `make demo` and `make test` build the release configuration without the optimiser. It compiles whole modules, which from nothing takes
 /// half the time of the debug configuration's batches, and it keeps assertions and the checks of exclusive access.
@@ -16,7 +16,9 @@ let strict: [SwiftSetting] =
     .treatAllWarnings(as: .error),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
-  ] + (isUnoptimised ? [.unsafeFlags(["-Onone"] + unverified)] : [])
+  ]
+  // A second process for the module's interface would parse the sources and expand the macros again, for a quarter of the build.
+  + (isUnoptimised ? [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"] + unverified)] : [])
   // Backtraces need only lines. The checks of exclusive access are a tenth of a request's instructions; all Swift tests have them.
   + release(["-Xfrontend", "-gline-tables-only", "-enforce-exclusivity=unchecked"] + unverified)
   // The linker can then order the functions, and drop or merge each by itself.
@@ -297,7 +299,7 @@ let unitTests = group(
     .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
     .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(
-      name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
+      name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
       name: "KubernetesAPITests",
@@ -307,10 +309,11 @@ let unitTests = group(
       name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],
       swiftSettings: strict),
     .testTarget(
-      name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
+      name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation", "TestSupport"], exclude: ["Scenarios"],
       swiftSettings: strict),
     .testTarget(
-      name: "TrialsTests", dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation"],
+      name: "TrialsTests",
+      dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
       name: "SitesTests",

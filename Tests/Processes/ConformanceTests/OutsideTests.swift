@@ -5,7 +5,9 @@ import Testing
 
 /// The files that have Bookinfo use something outside the mesh.
 extension NetworkingTests {
-  @Test(.enabled(if: Conformance.isPrivileged, "a private /etc/hosts takes root and mount namespaces"))
+  @Test(
+    .enabled(if: Conformance.isPrivileged, "a private /etc/hosts takes root and mount namespaces"),
+    .enabled(if: Installed.openssl, "openssl is missing"))
   func `egress-rule-google-apis turns the plain requests of details v2 into TLS`() throws {
     let books = try BookService(directory: mesh.directory, address: mesh.outside)
     defer { books.stop() }

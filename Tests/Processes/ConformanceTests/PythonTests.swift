@@ -18,7 +18,8 @@ import Testing
       chmod("\(folder)/\(name)", 0o755)
     }
     let process = try RunningProcess(
-      ["bash", Self.script, Self.module], environment: ["PATH=\(folder):/usr/bin:/bin"], log: "\(folder)/printed",
+      ["bash", Self.script, Self.module], environment: ["PATH=\(folder):/usr/bin:/bin", "MESH_INSTALL_NOTHING="],
+      log: "\(folder)/printed",
       errors: "/dev/null")
     let status = try process.ended()
     return (status, process.output.split(separator: "\n").last.map(String.init) ?? "")

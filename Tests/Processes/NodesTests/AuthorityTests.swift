@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 extension ProcessTests {
-  @Suite(.enabled(if: access(AuthorityFiles.program, X_OK) == 0)) struct Authorities {
+  @Suite(.enabled(if: Installed.openssl, "openssl is missing")) struct Authorities {
     /// Issuers of what a node shows to others.
     private func issuers(_ cluster: TestCluster) throws -> Set<String> {
       Set(

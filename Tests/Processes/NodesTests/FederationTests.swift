@@ -9,7 +9,7 @@ import Testing
 
 extension ProcessTests {
   /// Whom workloads trust because of a SPIFFE bundle (Istio, `caCertificates[].spiffeBundleUrl`); its server is OpenSSL's own.
-  @Suite(.enabled(if: access(ServerCertificates.program, X_OK) == 0)) struct Federation {
+  @Suite(.enabled(if: Installed.openssl, "openssl is missing")) struct Federation {
     @Test func theAuthoritiesOfABundleAreTrustedWhileTheConfigurationNamesIt() throws {
       let cluster = try TestCluster(nodes: 1)
       try cluster.initialize()

@@ -11,7 +11,7 @@ import Testing
 
 extension ProcessTests {
   /// A Gateway whose certificate has expired: its clients go away, and nobody but its owner can help.
-  @Suite(.enabled(if: access(ServerCertificates.program, X_OK) == 0)) struct GatewayCertificateExpiry {
+  @Suite(.enabled(if: Installed.openssl, "openssl is missing")) struct GatewayCertificateExpiry {
     /// Three days ahead of OpenSSL, which makes certificates for two.
     @Test func anExpiredCertificateIsSaidAtApplyAndShownByTheNode() async throws {
       let cluster = try HostedCluster(nodes: 1, haveGateways: true)

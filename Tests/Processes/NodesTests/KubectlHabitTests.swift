@@ -16,7 +16,6 @@ extension ProcessTests {
       try sameNameInTwoGroups(cluster)
       try analysis(cluster)
       try secrets(cluster)
-      try createdSecrets(cluster)
     }
 
     private static let pair = """
@@ -113,7 +112,10 @@ extension ProcessTests {
     }
 
     /// Values are never printed, so a document with the expected ones has to change nothing.
-    private func createdSecrets(_ cluster: TestCluster) throws {
+    @Test(.enabled(if: Installed.openssl, "openssl is missing")) func createdSecrets() throws {
+      let cluster = try TestCluster(nodes: 1)
+      try cluster.initialize()
+      try cluster.startAll()
       func create(_ line: String) throws -> TestCluster.CommandResult {
         try cluster.command(["secret", "create"] + line.replacing("DIR", with: cluster.directory).words)
       }

@@ -6,7 +6,7 @@ import Testing
 
 extension ProcessTests {
   /// TLS from a running node to servers outside the mesh (Istio, DestinationRule `tls`); the servers are OpenSSL's own.
-  @Suite(.enabled(if: access(ServerCertificates.program, X_OK) == 0)) struct TLSOrigination {
+  @Suite(.enabled(if: Installed.openssl, "openssl is missing")) struct TLSOrigination {
     /// One destination: its host, where it leads, what the rule says, and whether that is served.
     private struct Case {
       let name: String

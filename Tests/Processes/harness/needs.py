@@ -1,7 +1,7 @@
 """The things that rings need of the machine. Each function installs what is missing, or skips the cases that called it.
 
-`make test` expects a skip whose reason says "need root", "this machine" or "no conformance data" (scripts/test/stages/verdicts.py).
-Run as a program, this file downloads everything that the rings of `make test` need.
+`make ci` expects a skip whose reason says "need root", "this machine" or "no conformance data" (scripts/test/stages/verdicts.py).
+Run as a program, this file downloads everything that the rings of `make ci` need.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// An operator's authority, in files as people save them.
-@Suite(.enabled(if: access(AuthorityFiles.program, X_OK) == 0)) struct OperatorAuthorityTests {
+@Suite(.enabled(if: Installed.openssl, "openssl is missing")) struct OperatorAuthorityTests {
   private let made: AuthorityFiles
   /// Read anew each time: cases make certificates of their own, which are valid from that second on.
   private var now: Int64 { Int64(time(nil)) }

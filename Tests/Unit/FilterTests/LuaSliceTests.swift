@@ -1,10 +1,11 @@
+import TestSupport
 import Testing
 
 @testable import Proxy
 
 @Suite struct LuaSliceTests {
   /// `print` stands for a slow library function: each call outlasts a slice.
-  @Test(arguments: [("keep = string.rep('x', 2^21)", 19), ("", 8)])
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing"), arguments: [("keep = string.rep('x', 2^21)", 19), ("", 8)])
   func `slow calls in a loop do not share a slice`(start: String, slicesMin: Int) throws {
     var slices = 0
     let state = try LuaState(

@@ -4,6 +4,7 @@ import Networking
 import Primitives
 import Proxy
 import SnapshotModel
+import TestSupport
 import Testing
 
 /// Every enforcement point by every admission step, with real calls. A step that is missing at one point is a bypass.
@@ -166,7 +167,8 @@ import Testing
     return way == .gateway ? mesh.ask(gateway: 8080, head) : mesh.ask(way.client, head)
   }
 
-  @Test(arguments: Way.allCases.flatMap { way in way.steps.map { (way, $0) } })
+  @Test(
+    .enabled(if: Installed.luaJIT, "LuaJIT is missing"), arguments: Way.allCases.flatMap { way in way.steps.map { (way, $0) } })
   func `a step holds for requests when it is the only one`(way: Way, step: Step) async throws {
     let origin = Origin.text("here")
     let statuses = try await Self.run([step], on: way, to: origin, Self.authorizer(), tokens: 1) { mesh in
@@ -176,7 +178,8 @@ import Testing
     #expect(origin.requests.count == 1)
   }
 
-  @Test(arguments: Way.allCases) func `the first step that refuses a request answers it`(way: Way) async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing"), arguments: Way.allCases)
+  func `the first step that refuses a request answers it`(way: Way) async throws {
     let (origin, authorizer, steps) = (Origin.text("here"), Self.authorizer(), way.steps)
     // The bucket lasts for the requests that later steps refuse, and for the one that passes.
     let statuses = try await Self.run(steps, on: way, to: origin, authorizer, tokens: 2) { mesh in
@@ -187,7 +190,7 @@ import Testing
     #expect(authorizer.requests.count == steps.count { $0 != .firstFilters } + 1)
   }
 
-  @Test func `a second routing does not lead past a login`() async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing")) func `a second routing does not lead past a login`() async throws {
     let origin = Origin.text("here")
     func routes(_ name: String) -> String {
       ConfiguredMesh.object(

@@ -132,7 +132,9 @@ import Testing
     #expect(silent == "stream timeout" && isEnded)
   }
 
-  @Test(arguments: ["", "stream_idle_timeout: 0.5s", "common_http_protocol_options: {max_stream_duration: 0.5s}"])
+  @Test(
+    .enabled(if: Installed.luaJIT, "LuaJIT is missing"),
+    arguments: ["", "stream_idle_timeout: 0.5s", "common_http_protocol_options: {max_stream_duration: 0.5s}"])
   func `a timeout gives a reply while a script holds the response`(setting: String) async throws {
     let origin = Origin { _, wire in
       while !wire.receive(until: "\r\n\r\n").isEmpty { wire.send("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n") }

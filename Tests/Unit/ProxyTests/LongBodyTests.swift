@@ -1,4 +1,5 @@
 import HTTPCodec
+import TestSupport
 import Testing
 
 @testable import Proxy
@@ -46,9 +47,11 @@ import Testing
     #expect(try await Self.post(Mesh.filter(Self.authorizer(bytes: 100_000_000)))?.header("x-bytes") == "\(Self.length)")
   }
 
-  @Test(arguments: [
-    buffer, Mesh.patch("LISTENER", "MERGE", "context: GATEWAY", "per_connection_buffer_limit_bytes: 100000000"),
-  ])
+  @Test(
+    .enabled(if: Installed.luaJIT, "LuaJIT is missing"),
+    arguments: [
+      buffer, Mesh.patch("LISTENER", "MERGE", "context: GATEWAY", "per_connection_buffer_limit_bytes: 100000000"),
+    ])
   func `a script reads and writes a body up to the written limit`(limit: String) async throws {
     #expect(try await Self.post(Mesh.filter(limit, Self.script))?.header("x-bytes") == "\(Self.length - 1)")
   }

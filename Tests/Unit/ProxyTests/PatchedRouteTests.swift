@@ -1,5 +1,6 @@
 import HTTPCodec
 import Proxy
+import TestSupport
 import Testing
 
 @Suite("Patches of HTTP filters and routes", .serialized) struct PatchedRouteTests {
@@ -41,7 +42,8 @@ import Testing
     #expect(statuses == [200, 503, 200, 200, 200, 503])
   }
 
-  @Test(arguments: [true, false]) func `a limit counts by a header of the script before it`(isScriptFirst: Bool) async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing"), arguments: [true, false])
+  func `a limit counts by a header of the script before it`(isScriptFirst: Bool) async throws {
     let script = Self.insert("lua", "inline_code: \(Self.script("replace(\"x-user\", h:headers():get(\":path\"))"))")
     let limit = Self.insert(
       "local_ratelimit", "\(Self.bucket(9)), \(Self.enforced), descriptors: [{entries: [{key: user}], \(Self.bucket(1))}]")
@@ -54,7 +56,9 @@ import Testing
     #expect(statuses == [200, 200, isScriptFirst ? 429 : 200])
   }
 
-  @Test func `a limit counts by the metadata that a script has set`() async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing")) func `a limit counts by the metadata that a script has set`()
+    async throws
+  {
     let code =
       "function envoy_on_request(h) h:streamInfo():dynamicMetadata():set(\"own\", \"user\", h:headers():get(\":path\")) end"
     let rules = "rate_limits: [{actions: [{metadata: {descriptor_key: user, metadata_key: {key: own, path: [{key: user}]}}}]}]"
@@ -66,7 +70,8 @@ import Testing
     #expect(statuses == [200, 200, 429])
   }
 
-  @Test func `a route chooses its script, and the most specific setting holds`() async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing"))
+  func `a route chooses its script, and the most specific setting holds`() async throws {
     func mark(_ name: String) -> String { "{inline_string: \(Self.script("add(\"x-script\", \"\(name)\")"))}" }
     let filter = Mesh.filter(
       Self.insert("lua", "default_source_code: \(mark("usual")), source_codes: {b: \(mark("named"))}"),
@@ -111,7 +116,8 @@ import Testing
     #expect(Self.text(responses[1]).contains("userid: ada") && !Self.text(responses[1]).contains("root"))
   }
 
-  @Test(arguments: [true, false]) func `an authorizer gets the body beside a script`(isScriptFirst: Bool) async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing"), arguments: [true, false])
+  func `an authorizer gets the body beside a script`(isScriptFirst: Bool) async throws {
     let script = Self.insert("lua", "inline_code: \(Self.script("add(\"x-a\", \"b\")"))")
     let check = Self.insert("ext_authz", "\(Self.authorizer), with_request_body: {max_request_bytes: 100}")
     let responses = try await Mesh.run(isScriptFirst ? Mesh.filter(script, check) : Mesh.filter(check, script), Self.login()) {
@@ -130,7 +136,9 @@ import Testing
     #expect(status == 504)
   }
 
-  @Test func `a route without the authorizer does not lead past it`() async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing")) func `a route without the authorizer does not lead past it`()
+    async throws
+  {
     let script = Self.script("replace(\":path\", h:headers():get(\"x-to\") or h:headers():get(\":path\"))")
     let filter = Mesh.filter(
       Self.insert("ext_authz", Self.authorizer), Self.insert("lua", "inline_code: \(script)"),
@@ -190,7 +198,8 @@ import Testing
     #expect(origin.requests.first?.contains("application/grpc+proto") == true, "\(origin.requests)")
   }
 
-  @Test(arguments: [true, false]) func `a filter waits for its extension config`(isThere: Bool) async throws {
+  @Test(.enabled(if: Installed.luaJIT, "LuaJIT is missing"), arguments: [true, false])
+  func `a filter waits for its extension config`(isThere: Bool) async throws {
     let filter = Mesh.patch("HTTP_FILTER", "ADD", "context: GATEWAY", "name: own, config_discovery: {config_source: {ads: {}}}")
     let config = Mesh.patch(
       "EXTENSION_CONFIG", "ADD", "",

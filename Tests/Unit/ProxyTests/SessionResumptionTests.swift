@@ -4,6 +4,7 @@ import Networking
 import Primitives
 import Proxy
 import SnapshotModel
+import TestSupport
 import Testing
 
 /// TLS sessions that go on: at gateways, towards servers outside the mesh, and between nodes.
@@ -83,9 +84,7 @@ import Testing
     await runtime.stop()
   }
 
-  private static let hasOpenSSL = access("/usr/bin/openssl", X_OK) == 0
-
-  @Test(.enabled(if: hasOpenSSL), arguments: ["-tls1_2", "-tls1_2 -no_ticket"])
+  @Test(.enabled(if: Installed.openssl, "openssl is missing"), arguments: ["-tls1_2", "-tls1_2 -no_ticket"])
   func `openssl resumes by ticket and by number`(arguments: String) async throws {
     let signer = try CertificateFiles.signer()
     let files = try CertificateFiles("gateway", signedBy: signer)

@@ -1,4 +1,5 @@
 import HTTPCodec
+import TestSupport
 import Testing
 
 /// Gateways of one port, each with policies of its own.
@@ -67,7 +68,9 @@ import Testing
     #expect(try await Self.ask(text + byHeader, ["x/", request]) == [200, 403])
   }
 
-  @Test(arguments: ["outputClaimToHeaders: [{header: x-who, claim: iss}]", "outputPayloadToHeader: x-who"], [false, true])
+  @Test(
+    .enabled(if: Installed.luaJIT, "LuaJIT is missing"),
+    arguments: ["outputClaimToHeaders: [{header: x-who, claim: iss}]", "outputPayloadToHeader: x-who"], [false, true])
   func `only a token's header chooses a route and its filters' settings`(output: String, isSetByScript: Bool) async throws {
     typealias Mesh = PatchedMesh
     let tokens = AdmissionTableTests.objects(of: .jwt, on: .gateway, isTCP: false)

@@ -120,7 +120,7 @@ import Testing
   }
 
   @Test(arguments: pages) func `every make target that is named exists`(page: Page) {
-    let makefile = Self.contents(of: "Makefile")
+    let makefile = ["Makefile", "Tests/long.mk", "Tests/Benchmarks/bench.mk"].map(Self.contents).joined()
     for line in page.code {
       guard let target = line.prefixMatch(of: /make ([a-z][a-z0-9-]*)/)?.output.1 else { continue }
       #expect(makefile.contains("\n\(target):"), "\(line)")

@@ -235,6 +235,25 @@ import Testing
     }
   }
 
+  /// The folders of `Sources`, lowest first.
+  static let layers = [
+    "Libraries/Base", "Transport", "Libraries/Cluster", "Libraries/Configuration", "Libraries/DataPlane", "Libraries/Features",
+    "MeshActors", "Libraries/Management", "Nodes", "mesh-node", "BookinfoDemo",
+  ]
+
+  @Test func `no layer imports one above it`() throws {
+    let sources = SourceTree.files.filter { $0.path.hasPrefix("Sources/") }
+    var heights: [String: Int] = [:]
+    for file in sources {
+      let height = Self.layers.firstIndex { file.path.hasPrefix("Sources/\($0)/") }
+      heights[file.target] = try #require(height, "\(file.path) lies in no layer") as Int
+    }
+    for (target, mayImport) in Self.fences {
+      guard let height = heights[target] else { continue }
+      #expect(mayImport.filter { heights[$0, default: 0] > height } == [], "\(target)")
+    }
+  }
+
   @Test func everyTargetHasAFence() {
     let fenced = Set(Self.fences.map(\.target))
     let unfenced = Set(SourceTree.files.map(\.target)).filter { !$0.hasSuffix("Tests") && !fenced.contains($0) }

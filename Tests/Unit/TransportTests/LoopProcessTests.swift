@@ -51,7 +51,7 @@ import Testing
 
   @Test func `a command leads its own process group and takes the usual signals`() throws {
     ProcessSettings.ignoreBrokenPipe()
-    let (output, status) = try run("test $(ps -o pgid= -p $$) = $$ && echo leads; kill -PIPE $$; sleep 60")
+    let (output, status) = try run("test $(cut -d ' ' -f 5 /proc/$$/stat) = $$ && echo leads; kill -PIPE $$; sleep 60")
     #expect(output == "leads\n")
     #expect(cl_signaled(status) && cl_term_signal(status) == SIGPIPE)
   }

@@ -1,9 +1,10 @@
 import Simulation
+import TestSupport
 import Testing
 
 @Suite struct ReleaseSimulationTests {
   /// One seed for each pace of faults.
-  @Test(arguments: [3, 4, 5] as [UInt64])
+  @Test(arguments: costlySeeds(3, 4, 5))
   func `trials and releases end once under faults, and all nodes agree`(_ seed: UInt64) {
     let run = ReleaseRun(seed: seed, seconds: 100)
     #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))")

@@ -1,4 +1,4 @@
-"""Runs the stages of table.py, all of them whatever fails, and ends with a table. Where CI is set, an unexpected skip fails."""
+"""Runs the stages of table.py, all of them whatever fails, and ends with a table. Where MESH_STRICT is set, an unexpected skip fails."""
 
 from __future__ import annotations
 
@@ -19,8 +19,7 @@ from verdicts import FAILED, PASSED, SKIPPED, Result, clock, judge, report
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 LOGS = ".build/stages"
-# For a stage to end its own processes after SIGINT.
-GRACE_SECONDS = 60
+ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Job:
@@ -29,7 +28,9 @@ class Job:
     def __init__(self, stage: Stage, pool: Pool, logs: pathlib.Path) -> None:
         self.stage, self.log, self.began = stage, logs / f"{stage.name}.log", time.monotonic()
         self.deadline = self.began + 60 * pool.minutes
+        self.grace_seconds = pool.grace_seconds
         self.cpu_seconds = 0.0
+        self.echoed_bytes = 0
         # pytest cuts its summary to the width of the terminal.
         environment = {**os.environ, "COLUMNS": "200", "PYTHONUNBUFFERED": "1"}
         with open(self.log, "wb") as log:
@@ -48,6 +49,13 @@ class Job:
                 self.process.returncode, self.cpu_seconds = os.waitstatus_to_exitcode(status), usage.ru_utime + usage.ru_stime
         return self.process.returncode is not None
 
+    def echo(self) -> None:
+        """Prints the whole lines that are new in the log."""
+        lines = self.log.read_bytes()[self.echoed_bytes:].rpartition(b"\n")
+        self.echoed_bytes += len(lines[0] + lines[1])
+        for line in lines[0].decode(errors="replace").splitlines():
+            print(f"{'':8}| {line}", flush=True)
+
     def result(self, is_strict: bool) -> Result | None:
         """None while it runs."""
         is_late = not self.has_ended() and time.monotonic() > self.deadline
@@ -64,11 +72,12 @@ class Job:
 
 
 def stop(jobs: Sequence[Job]) -> None:
+    began = time.monotonic()
     for job in jobs:
         job.send(signal.SIGINT)
     for job in jobs:
         with contextlib.suppress(subprocess.TimeoutExpired):
-            job.process.wait(GRACE_SECONDS)
+            job.process.wait(max(0, began + job.grace_seconds - time.monotonic()))
         job.send(signal.SIGKILL)
         job.process.wait()
 
@@ -92,7 +101,10 @@ def run(stages: Sequence[Stage], pools: Mapping[str, Pool], logs: pathlib.Path, 
                     say(f"{stage.name} starts")
             time.sleep(0.1)
             for job in list(jobs):
-                if result := job.result(is_strict):
+                result = job.result(is_strict)
+                if job.stage.is_echoed:
+                    job.echo()
+                if result:
                     jobs.remove(job)
                     results[result.name] = result
                     say(f"{result.name} {result.verdict} after {clock(result.seconds)}")
@@ -102,24 +114,33 @@ def run(stages: Sequence[Stage], pools: Mapping[str, Pool], logs: pathlib.Path, 
 
 
 def pools_of_this_machine() -> dict[str, Pool]:
-    has_namespaces = subprocess.run("unshare --net true", shell=True, capture_output=True).returncode == 0
+    has_namespaces = subprocess.run([ROOT / "scripts/test/in-own-network", "--check"]).returncode == 0
     return {name: dataclasses.replace(pool, lanes=1) if pool.opens_ports and not has_namespaces else pool for name, pool in table.POOLS.items()}
+
+
+def end(received: int, _: object) -> None:
+    # A second signal would interrupt `stop`, and leave stages running.
+    for number in ENDING_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    sys.exit(128 + received)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="STAGE", help="these and the builds that they need; all by default")
+    parser.add_argument("names", nargs="*", metavar="STAGE", help="these and the builds that they need; by default those of `make test`")
+    parser.add_argument("--ci", action="store_true", help="the stages of `make ci`")
     parser.add_argument("--quick", action="store_true", help="the stages of `make check`")
     options = parser.parse_args()
     try:
-        stages = table.QUICK if options.quick else chosen(table.STAGES, options.names)
+        tier = table.QUICK if options.quick else table.CI if options.ci else table.TEST
+        stages = chosen(table.STAGES, options.names + ["packages"] * options.ci) if options.names else tier
     except ValueError as error:
         parser.error(str(error))
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    for number in ENDING_SIGNALS:
+        signal.signal(number, end)
     print(f"{len(stages)} stages; their output goes to {LOGS}", flush=True)
     began = time.monotonic()
-    results = run(stages, pools_of_this_machine(), ROOT / LOGS, is_strict=bool(os.environ.get("CI")))
+    results = run(stages, pools_of_this_machine(), ROOT / LOGS, is_strict=bool(os.environ.get("MESH_STRICT")))
     print(report(results, time.monotonic() - began, LOGS))
     return int(any(result.verdict == FAILED for result in results))
 

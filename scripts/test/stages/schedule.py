@@ -13,6 +13,8 @@ class Pool:
     # Ends a stage that hangs.
     minutes: float
     opens_ports: bool = False
+    # For a stage to end its own processes after SIGINT.
+    grace_seconds: float = 60
 
 
 @dataclasses.dataclass
@@ -27,6 +29,8 @@ class Stage:
     lanes: int = 1
     # For the table of results.
     remarks: tuple[str, ...] = ()
+    # Its output is shown while it runs.
+    is_echoed: bool = False
 
 
 def chosen(stages: Sequence[Stage], names: Collection[str]) -> list[Stage]:

@@ -1,4 +1,4 @@
-"""The stages of `make test`, and how many of them run at once."""
+"""The stages of `make test` and `make ci`, and how many of them run at once."""
 
 from __future__ import annotations
 
@@ -7,21 +7,26 @@ import os
 import subprocess
 
 import rotation
-from schedule import Pool, Stage
+from schedule import Pool, Stage, chosen
 
 # Stages of one pool share its lanes. Tests with deadlines on real clocks mostly wait, and get the processor as soon as they want it;
 # whatever only computes runs beside them at a lower priority.
 POOLS = {
     "install": Pool(lanes=1, niceness=10, minutes=50),
-    # The rings wait for the release build, so it gets the processor first. Its chain of modules often leaves a core to the other builds.
-    "release": Pool(lanes=1, niceness=8, minutes=60),
-    "build": Pool(lanes=1, niceness=17, minutes=75),
-    "compute": Pool(lanes=2, niceness=19, minutes=60),
+    "build": Pool(lanes=1, niceness=8, minutes=60),
+    "compute": Pool(lanes=2, niceness=12, minutes=60),
+    # In `make ci`, these builds get the processor that `make test` leaves.
+    "release": Pool(lanes=1, niceness=15, minutes=75),
+    "earlier": Pool(lanes=1, niceness=19, minutes=75),
+    # `make test` first gives its own stages their time to end.
+    "tier": Pool(lanes=1, niceness=0, minutes=75, grace_seconds=90),
     # One lane where stages cannot have networks of their own.
     "clock": Pool(lanes=3, niceness=0, minutes=45, opens_ports=True),
 }
 
 PROGRAM = ".build/release/mesh-node"
+# The tools of lint and of the Swift tests come from the stage `packages` alone.
+INSTALL_NOTHING = ("env", "MESH_INSTALL_NOTHING=1")
 # Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
 CONFIGURATION_TARGETS = ["MeshObjects", "MeshCompiler", "SnapshotModel", "KubernetesAPI", "EnvoyAPI", "Tidy"]
 PROTOCOL_TARGETS = ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "JOSE", "ACME", "Filter", "Traffic", "Membership", "Consensus",
@@ -29,9 +34,11 @@ PROTOCOL_TARGETS = ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2",
 CONFIGURATION, PROTOCOLS = (rf"^({'|'.join(targets)})Tests\." for targets in (CONFIGURATION_TARGETS, PROTOCOL_TARGETS))
 SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus|Trials)Tests\."
                r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation|ReleaseSimulation|TrialFigure)Tests/")
-PROCESSES = r"^(Nodes|Conformance)Tests\."
-# These suites mostly wait, so they run as three stages, divided by their names.
+# Unoptimised nodes take so much processor time that the suites which start them are left to `make ci`.
+PROCESSES = r"^(NodesTests\.ProcessTests/|ConformanceTests\.)"
+# They run as three stages, divided by their names.
 PROCESSES_A_TO_G, PROCESSES_H_TO_R = (rf"^NodesTests\.ProcessTests/[{letters}]" for letters in ("A-G", "H-R"))
+MUTATED_INPUTS = r"^FuzzTests\.MutationTests/"
 
 
 def group_in_turn() -> rotation.Group:
@@ -49,11 +56,11 @@ TURN = group_in_turn()
 
 
 def pure(name: str, *choice: str) -> Stage:
-    return Stage(name, "compute", ["scripts/test/swift-suites", *choice], needs=("debug",))
+    return Stage(name, "compute", [*INSTALL_NOTHING, "scripts/test/swift-suites", *choice], needs=("debug",))
 
 
 def suites(name: str, *choice: str) -> Stage:
-    return Stage(name, "clock", ["scripts/test/in-own-network", "scripts/test/swift-suites", *choice], needs=("packages", "debug"))
+    return Stage(name, "clock", [*INSTALL_NOTHING, "scripts/test/in-own-network", "scripts/test/swift-suites", *choice], needs=("debug",))
 
 
 def shipped(name: str, *command: str, lanes: int = 1, after: tuple[str, ...] = ()) -> Stage:
@@ -72,24 +79,44 @@ def in_turn(group: rotation.Group) -> Stage:
     return dataclasses.replace(stage, command=["env", f"PYTHON_MODULES={' '.join(group.modules)}", *stage.command], remarks=remarks)
 
 
+def tour(name: str, program: str, build: str) -> Stage:
+    # It judges how long failures last, and makes load of its own.
+    return Stage(name, "clock", ["scripts/test/in-own-network", "scripts/test/tour", program], needs=(build,), lanes=2)
+
+
+def after(stage: Stage, name: str) -> Stage:
+    return dataclasses.replace(stage, after=(*stage.after, name))
+
+
 # Of the stages that can start, the first does. So the long ones come first.
-STAGES = [
+TEST = [
+    Stage("debug", "build", ["make", "-s", "debug"]),
+    # Nothing is left to do after `debug`. The tour alone needs no more than this.
+    Stage("programs", "build", ["make", "-s", "programs"], after=("debug",)),
+    Stage("lint", "compute", [*INSTALL_NOTHING, "make", "-s", "lint"]),
+    pure("simulations", "--filter", SIMULATIONS),
+    pure("protocols", "--filter", PROTOCOLS, "--skip", SIMULATIONS),
+    pure("configuration", "--filter", CONFIGURATION, "--skip", SIMULATIONS),
+    suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES, MUTATED_INPUTS])),
+    tour("tour", ".build/unoptimised/release/mesh-node", "programs"),
+]
+
+# What `make ci` needs besides. The builds run beside `make test`, which waits for real clocks much of the time.
+PREPARATIONS = [
     # Before the builds: a compiler fails when apt replaces a header under it.
     Stage("packages", "install", ["make", "-s", "test-packages", f"TOOLS={' '.join(TURN.tools)}"]),
     Stage("downloads", "install", ["make", "-s", "test-downloads"], after=("packages",)),
     Stage("release", "release", ["make", "-s", "load"], after=("packages",)),
-    Stage("debug", "build", ["make", "-s", "debug"], after=("packages",)),
-    Stage("earlier", "build", ["make", "-s", "earlier", f"COMMITS={' '.join(TURN.commits)}"], after=("packages",)),
-    Stage("lint", "compute", ["make", "-s", "lint"], after=("packages",)),
-    pure("configuration", "--filter", CONFIGURATION, "--skip", SIMULATIONS),
-    pure("protocols", "--filter", PROTOCOLS, "--skip", SIMULATIONS),
-    pure("simulations", "--filter", SIMULATIONS),
+    Stage("earlier", "earlier", ["make", "-s", "earlier", f"COMMITS={' '.join(TURN.commits)}"], after=("packages",)),
+]
+
+LONG = [
     Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
+    suites("mutated-inputs", "--filter", MUTATED_INPUTS),
     Stage("package", "compute", ["scripts/package/release", PROGRAM, ".build/package"], needs=("release",)),
     suites("processes-1", "--filter", PROCESSES_A_TO_G),
     suites("processes-2", "--filter", PROCESSES_H_TO_R),
     suites("processes-3", "--filter", PROCESSES, "--skip", f"{PROCESSES_A_TO_G}|{PROCESSES_H_TO_R}"),
-    suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES])),
     in_turn(TURN),
     ring("stateful", lanes=2),
     ring("compose", lanes=2),
@@ -122,19 +149,27 @@ STAGES = [
     ring("dashboard"),
     ring("symbols", "symbols", "oldest_libraries"),
     ring("upgrade", "upgrade", "preparations", after=("earlier",)),
-    # These judge how long failures last, and make load of their own.
+    # It judges how long failures last, and makes load of its own.
     ring("chaos", "history", "chaos", lanes=2),
-    shipped("tour", "scripts/test/in-own-network", "scripts/test/tour", PROGRAM, lanes=2),
+    tour("release-tour", PROGRAM, "release"),
     # Alone: timers that fire while valgrind waits for the processor would be counted.
     shipped("counts", "scripts/test/in-own-network", "make", "-s", "--assume-old=load", "counts", "OPTIONS=--socket-calls",
             lanes=POOLS["clock"].lanes, after=("debug", "earlier")),
 ]
 
+MAKE_TEST = Stage("test", "tier", ["make", "-s", "test", "STAGES="], after=("packages",), remarks=("its own table stands above",), is_echoed=True)
+
+# The stages that can be chosen by name.
+STAGES = [*PREPARATIONS, MAKE_TEST, *(after(stage, "packages") for stage in TEST), *LONG]
+
+# This `debug` is for the long stages that need that build, and finds it done.
+CI = [*PREPARATIONS, MAKE_TEST, *(after(stage, "test") for stage in (*chosen(TEST, ["debug"]), *LONG))]
+
 # `make check` shares the incremental build of `make unit`.
 QUICK_SUITES = " ".join(f"{target}Tests" for target in CONFIGURATION_TARGETS + PROTOCOL_TARGETS)
 QUICK = [
     Stage("debug", "build", ["env", f"MESH_SUITES={QUICK_SUITES}", "scripts/build/compile", "--build-tests", "-debug-info-format", "none"]),
-    *(stage for stage in STAGES if stage.name == "lint"),
+    *(stage for stage in TEST if stage.name == "lint"),
     *(dataclasses.replace(stage, command=["env", "MESH_TEST_BUILD=.build/debug", *stage.command])
-      for stage in STAGES if stage.name in ("configuration", "protocols")),
+      for stage in TEST if stage.name in ("configuration", "protocols")),
 ]

@@ -1,4 +1,4 @@
-"""Every ring has its place in `make test`, and every group gets its turn."""
+"""Every ring has its place in `make ci`, and every group gets its turn."""
 
 import collections
 import hashlib

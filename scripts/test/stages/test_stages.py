@@ -1,4 +1,4 @@
-"""The runner of `make test`, on stages that are lines of shell."""
+"""The runner of `make test` and `make ci`, on stages that are lines of shell."""
 
 import re
 
@@ -43,10 +43,23 @@ def test_a_stage_is_chosen_with_its_needs():
         chosen(table.STAGES, ["relaod"])
 
 
-def test_stages_wait_only_for_earlier_ones():
-    names = [one.name for one in table.STAGES]
-    for index, one in enumerate(table.STAGES):
+@pytest.mark.parametrize("stages", [table.STAGES, table.TEST, table.CI, table.QUICK], ids=["all", "test", "ci", "check"])
+def test_stages_wait_only_for_earlier_ones(stages):
+    names = [one.name for one in stages]
+    for index, one in enumerate(stages):
         assert set(one.needs + one.after) <= set(names[:index]), one.name
+
+
+def test_make_ci_runs_make_test_and_then_every_other_stage():
+    in_ci = {one.name: one for one in table.CI}
+    assert in_ci["test"].command[:3] == ["make", "-s", "test"]
+    assert {one.name for one in table.STAGES} - set(in_ci) <= {one.name for one in table.TEST}
+    assert [one.name for one in table.LONG if "test" not in in_ci[one.name].after] == []
+
+
+def test_an_echoed_stage_shows_each_line_once(tmp_path, capsys):
+    run([stage("loud", "echo one; printf t; sleep 0.3; echo wo", is_echoed=True), stage("quiet", "echo three")], POOLS, tmp_path, is_strict=True)
+    assert re.findall(r"\| (.*)", capsys.readouterr().out) == ["one", "two"]
 
 
 def test_the_manual_names_every_stage():

@@ -38,13 +38,13 @@ class Result:
 def judge(name: str, status: int, output: str, seconds: float, is_strict: bool) -> Result:
     """`is_strict` makes an unexpected skip a failure."""
     reasons = list(dict.fromkeys(reason for pattern in SKIPS for reason in pattern.findall(output)))
-    unexpected = [reason for reason in reasons if not EXPECTED.search(reason)]
+    unexpected = [reason for reason in reasons if is_strict and not EXPECTED.search(reason)]
     counts = COUNTS.findall(output)
     cases = int("".join(counts[-1])) if counts else None
     notes = [f"{'unexpected skip' if reason in unexpected else 'skipped'}: {reason}" for reason in reasons]
     if status != 0:
         verdict, notes = FAILED, [f"exit code {status}" if status > 0 else f"ended by signal {-status}"]
-    elif unexpected and is_strict:
+    elif unexpected:
         verdict = FAILED
     else:
         verdict = SKIPPED if reasons and not cases and ran_nothing(output) else PASSED
@@ -75,7 +75,7 @@ def report(results: Sequence[Result], seconds: float, logs: str) -> str:
     lines.append(f"\n{'stage':16} {'result':8} {'cases':>5} {'time':>6} {'CPU':>6}")
     for result in results:
         row = f"{result.name:16} {result.verdict:8} {result.cases or '':>5} {clock(result.seconds):>6} {clock(result.cpu_seconds):>6}"
-        lines.append(f"{row}  {'; '.join(result.notes)[:EXCERPT_WIDTH]}".rstrip())
+        lines += [f"{'' if index else row:{len(row)}}  {note[:EXCERPT_WIDTH]}".rstrip() for index, note in enumerate(result.notes or [""])]
     lines.append(f"{'all':31} {clock(seconds):>6} {clock(sum(result.cpu_seconds for result in results)):>6}")
     for result in failed:
         lines += [f"\n==== {result.name} failed", *excerpt(result)]

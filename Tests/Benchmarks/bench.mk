@@ -1,0 +1,59 @@
+# The benchmarks. The Makefile includes this file, and `make help ALL=1` lists its targets.
+
+bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRITE=file
+	$(call python) Tests/Benchmarks/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
+	  $(if $(ONLY),--only "$(ONLY)") $(if $(WRITE),--write $(WRITE))
+
+bench-turns: load ## the CPU of nginx, HAProxy and Envoy to mesh-node's, in short turns that cancel noise: ONLY=name, WRITE=file
+	$(call python) Tests/Benchmarks/Load/turns.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load "$(ONLY)" $(if $(WRITE),--write $(WRITE))
+
+bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
+	@scripts/install/tools dnsperf nginx wrk
+	$(call python) Tests/Benchmarks/nodes/capture_bench.py $(RELEASE)/mesh-node
+
+bench-user-check: build ## the CPU that a hardened node spends on finding a client's user
+	@scripts/install/tools nginx wrk
+	$(call python) Tests/Benchmarks/nodes/user_check_bench.py $(RELEASE)/mesh-node
+
+bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
+	scripts/test/with-xds-clients Tests/Benchmarks/nodes/xds_bench.py $(RELEASE)/mesh-node
+
+bench-kubernetes: build ## the Kubernetes API: lists of 1,000 objects, 100 watchers, idle cost
+	$(call python) Tests/Benchmarks/nodes/kubernetes_bench.py $(RELEASE)/mesh-node
+
+bench-observation: load ## the CPU of the dashboard and the time of /metrics on a living mesh of 1,000 services
+	$(call python) Tests/Benchmarks/nodes/observation_bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+
+bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 endpoints cost until they are served
+	$(compile) -c release --static-swift-stdlib --product bench-compile
+	$(RELEASE)/bench-compile
+
+bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
+	$(call python) Tests/Benchmarks/nodes/changes_bench.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+
+bench-actors: libraries ## remote calls beside Erlang over TLS and gRPC: QUICK=1, ONLY=name, OUTPUT=json, WRITE=file
+	$(compile) -c release --static-swift-stdlib --product bench-actors
+	$(call python) Tests/Benchmarks/BenchActors/bench.py $(RELEASE)/bench-actors $(if $(QUICK),--quick) $(if $(ONLY),--only "$(ONLY)") \
+	  $(if $(OUTPUT),-o $(OUTPUT)) $(if $(WRITE),--write $(WRITE))
+
+bench-nodes: $(BUILT) ## what up to 1,000 real nodes cost: ONLY=scenes, NODES=n, MINUTES=n a scene, PROGRAM=path, WRITE=file (root)
+	$(call python) Tests/Benchmarks/nodes/nodes_bench.py $(PROGRAM) $(if $(ONLY),--only $(ONLY)) $(if $(NODES),--nodes $(NODES)) \
+	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(WRITE),--write $(WRITE))
+
+bench-cluster: build ## membership beside serf, consensus beside etcd: MINUTES=n of starvation, ONLY=name (root)
+	$(call python) Tests/Benchmarks/nodes/cluster_bench.py $(RELEASE)/mesh-node $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ONLY),--only $(ONLY))
+
+overhead: load ## the CPU that authorization rules and tracing add to a request
+	$(call python) Tests/Benchmarks/Load/overhead.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+
+soak: load ## memory under mixed load: MINUTES=n (60)
+	$(call python) Tests/Benchmarks/Load/soak.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(MINUTES)
+
+counts: load ## check what a request costs in instructions, system calls and allocations: WRITE=1 (valgrind)
+	$(call python) Tests/Benchmarks/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write) $(OPTIONS)
+
+function-order: load ## list the functions of a request, which the linker then puts next to each other (valgrind)
+	$(call python) Tests/Benchmarks/Load/function_order.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+
+load: build
+	$(compile) -c release --static-swift-stdlib --product mesh-load

@@ -1,0 +1,148 @@
+# The long tests, each at its full length. The Makefile includes this file, and `make help ALL=1` lists its targets.
+
+# The program that rings test. One that is given is not built.
+PROGRAM := $(RELEASE)/mesh-node
+BUILT := $(if $(filter command line,$(origin PROGRAM)),,build)
+# Runs rings of Tests/Processes/rings, or their cases whose names have CASE in them.
+rings = scripts/test/rings $(PROGRAM) $(1) $(if $(CASE),-k "$(CASE)") $(OPTIONS)
+
+rings: $(BUILT) ## tests with real processes: RING=name, CASE=words, PROGRAM=path, OPTIONS="for pytest"
+	$(call rings,$(RING))
+
+tour: build ## run the scripted check of routing, faults and failover
+	scripts/test/tour $(RELEASE)/mesh-node
+
+clients: $(BUILT) ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
+	PYTHON_MODULES="grpc websockets" $(call rings,clients -s --timed)
+
+kubernetes: $(BUILT) ## kubectl, Helm, the Python client, Traefik and a canary controller against three nodes
+	$(call rings,kubernetes)
+
+capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
+	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,capture$(if $(FULL),_full))
+
+compose: $(BUILT) ## a Compose project without and with the mesh, on two hosts; also Traefik, podman and Nomad (root)
+	$(call rings,compose engines --whole)
+
+shop: $(BUILT) ## a shop of Debian's packages without and with the mesh: what differs, default deny, reboots (root)
+	$(call rings,shop --whole)
+
+xds: $(BUILT) ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
+	$(call rings,xds gateway_api xds_authorization --envoy)
+
+xds-schema: ## generate the field numbers of the Envoy messages that Sources/Libraries/Management/EnvoyAPI names
+	scripts/test/with-xds-clients scripts/build/xds_schema.py
+	swift format -i -r Sources/Libraries/Management/EnvoyAPI/Messages/V3
+
+filters: $(BUILT) ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
+	$(if $(MEASURE),scripts/test/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
+
+login: $(BUILT) ## logins with Glewlwyd, also through restarts and without quorum, beside oauth2-proxy where that is installed
+	$(call rings,login login_life -s --timed)
+
+acme: $(BUILT) ## certificates from Pebble, through the death of the node that orders: MINUTES=n (10) of short ones under load (root)
+	$(call rings,acme -s --minutes=$(or $(MINUTES),10))
+
+providers: $(BUILT) ## expose's jobs, the move from nginx and certbot, and the habits of login providers and authorities; Gitea in Chromium (root)
+	$(call rings,expose handover providers authorities)
+
+shared-limit: $(BUILT) ## a rate limit that three gateways share, under load and through the death of each
+	$(call rings,shared_limit -s --timed)
+
+udp: $(BUILT) ## 50,000 DNS questions through a gateway and a second node, and 1,000 stalled clients of compression; root
+	$(call rings,udp error_pages -s --questions=50000 --stalled=1000 --timed)
+
+releases: $(BUILT) ## canaries in their own time, with leaders that die; kinds of bad and good version; the deployment script (root)
+	$(call rings,releases_long release_table deployment -s --timed)
+
+dual-stack: $(BUILT) ## nodes on IPv6-only and dual-stack hosts (root)
+	$(call rings,dual_stack ipv6_only)
+
+front-door: $(BUILT) ## expose, a moving address and a login on three hosts that lose their power in turn (root)
+	$(call rings,front_door --timed)
+
+moving-address: $(BUILT) ## how long a moving address is silent after each fault, beside keepalived (root): TRIALS=20
+	$(call rings,moving_address_figures --timed) $(if $(TRIALS),--trials=$(TRIALS))
+
+rolling: build ## restart workloads 1,000 and nodes 30 times under load and count what clients notice
+	$(compile) -c release --static-swift-stdlib --product rolling
+	$(RELEASE)/rolling --mesh-node $(RELEASE)/mesh-node
+
+reload: $(BUILT) ## replace the processes of two nodes under load, also by programs that fail
+	$(call rings,reload)
+
+trials: $(BUILT) ## trials of the configuration on ten nodes, without a majority, and beside an older version: BESIDE=PROGRAM
+	$(call rings,trials trials_long trial_table -s --timed $(if $(BESIDE),--beside=$(BESIDE)))
+
+upgrade: $(BUILT) ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
+	$(call rings,upgrade healing upgrade_many -s $(if $(FROM),--from="$(FROM)"))
+
+package-test: $(BUILT) ## install, join, upgrade, kill, remove and purge on hosts with systemd; Debian 12 and 13 (root)
+	$(call rings,package systems hosts host_limits replacement)
+
+install-test: $(BUILT) ## the oldest libraries, the RPM with firewalld, and the Ansible role over SSH (root)
+	$(call rings,symbols oldest_libraries rpm ansible --whole)
+
+chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
+	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
+
+sites: $(BUILT) ## measure sites and a guest over a line with delay, loss and NAT (root)
+	$(call rings,sites_long slow_lines -s --timed -k "not chaos")
+
+chaos-sites: $(BUILT) ## break two sites and their line under traffic: MINUTES=n (30) SEED=x (root)
+	$(call rings,sites_long -s -k chaos --minutes=$(or $(MINUTES),30) $(if $(SEED),--seed=$(SEED)))
+
+chaos-bootstrap: $(BUILT) ## an operator's life on hosts with systemd, bootstrap and tokens: MINUTES=n SEED=x (root)
+	$(call rings,chaos_bootstrap -s --minutes=$(or $(MINUTES),10) $(if $(SEED),--seed=$(SEED)))
+
+conformance: libraries debug ## Istio's and the Gateway API's own cases, counted by suite: MESH_CONFORMANCE=FOLDER
+	scripts/test/conformance $(UNOPTIMISED)/mesh-node
+
+corpus: $(BUILT) ## what of a folder of other people's YAML is in force, without effect or refused: FOLDER=path
+	@[ -n "$(FOLDER)" ] || { echo "error: name the folder: make corpus FOLDER=path"; exit 2; }
+	@$(PROGRAM) analyze --summary $(OPTIONS) "$(patsubst ~/%,$(HOME)/%,$(FOLDER))" || [ $$? = 79 ]
+
+fuzz: libraries ## fuzz what reads bytes from the network: SECONDS=n for each target, TARGET=x for one
+	scripts/test/fuzz $(if $(filter command line environment,$(origin SECONDS)),$(SECONDS),60) $(TARGET)
+
+h2spec: build ## run h2spec (in PATH, or $$H2SPEC) against the gateway, cleartext and TLS
+	scripts/test/h2spec $(RELEASE)/mesh-node
+
+simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
+	$(compile) -c release --product simulate
+	$(RELEASE)/simulate $(if $(SEED),seed $(SEED),$(or $(SEEDS),100))
+	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
+	$(RELEASE)/simulate releases $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
+
+simulate-costs: libraries ## what a cluster costs by this machine's costs, in virtual time: NODES=n [CORES=n] [OPTIONS=item=µs]
+	$(compile) -c release --product simulate
+	$(RELEASE)/simulate costs $(or $(NODES),50) $(CORES) $(OPTIONS)
+
+mutations: libraries ## show that the simulation catches deliberate faults
+	MESH_MUTATIONS=1 $(compile) -c release --product simulate --scratch-path .build/mutations
+	@# Two at a time: each process has one fault in force.
+	.build/mutations/release/simulate mutations even & even=$$!; \
+	  .build/mutations/release/simulate mutations odd; odd=$$?; wait $$even && exit $$odd
+
+# The rest are steps of `make ci`.
+
+earlier:
+	$(call python) Tests/Processes/harness/earlier.py
+	$(if $(COMMITS),$(call python) Tests/Processes/harness/earlier.py $(COMMITS))
+
+tools:
+	@scripts/install/tools openssl ip nft promtool faketime zsh fish
+
+# A test that misses one of these reports it.
+test-packages: tools
+	@scripts/install/tools shellcheck ruff eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol glewlwyd h2load pgrep valgrind
+	@scripts/install/tools pebble knotd knsupdate rpmbuild patchelf $(TOOLS)
+	@[ -e /usr/include/nghttp2/nghttp2.h ] || scripts/install/packages --no-password libnghttp2-dev || true
+	@ldconfig -p | grep -q libluajit-5.1 || scripts/install/packages --no-password libluajit-5.1-2 || true
+	@for modules in "pip pytest" grpc authlib; do scripts/install/find-python $$modules; done || true
+
+test-downloads:
+	$(call python,pip pytest) Tests/Processes/harness/needs.py
+
+test-stages:
+	$(call python,pytest) -m pytest scripts/test/stages
