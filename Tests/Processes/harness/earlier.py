@@ -14,12 +14,13 @@ import tempfile
 
 from paths import ROOT
 
-LAST_RELEASE: str = "d8af1c61"
+LAST_RELEASE: str = "2e277d49"
 BUILT: pathlib.Path = ROOT / ".build/earlier"
 # What the program is made of.
 INPUTS: tuple[str, ...] = ("Sources", "Package.swift")
-# Whole modules without the optimiser take less than half the time of a debug build. Versions before 0.2.0 know no MESH_DEMO_BUILD.
-BUILD: list[str] = [str(ROOT / "scripts/build/compile"), "-c", "release", "--product", "mesh-node", "-debug-info-format", "none", "-Xswiftc", "-Onone"]
+# Whole modules without the optimiser take less than half the time of a debug build. Versions before 0.3.0 know no MESH_UNOPTIMISED.
+BUILD: list[str] = [str(ROOT / "scripts/build/compile"), "-c", "release", "--product", "mesh-node", "-debug-info-format", "none",
+                    "-Xswiftc", "-Onone", "-Xswiftc", "-no-emit-module-separately-wmo"]
 
 
 class NoHistory(Exception):
@@ -54,7 +55,7 @@ def build(commit: str) -> pathlib.Path:
             print(f"building {commit}", flush=True)
             with tempfile.TemporaryDirectory(dir=program.parent) as tree:
                 subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "-C", ROOT, "archive", commit]), check=True)
-                subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_DEMO_BUILD": "1"}, check=True)
+                subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_DEMO_BUILD": "1", "MESH_UNOPTIMISED": "1"}, check=True)
                 os.rename(f"{tree}/.build/release/mesh-node", program)
     return program
 
