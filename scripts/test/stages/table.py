@@ -13,15 +13,16 @@ from schedule import Pool, Stage, chosen
 # whatever only computes runs beside them at a lower priority.
 POOLS = {
     "install": Pool(lanes=1, niceness=10, minutes=50),
-    "build": Pool(lanes=1, niceness=8, minutes=60),
-    "compute": Pool(lanes=2, niceness=12, minutes=60),
-    # In `make ci`, these builds get the processor that `make test` leaves.
-    "release": Pool(lanes=1, niceness=15, minutes=75),
+    "build": Pool(lanes=1, niceness=10, minutes=60),
+    "compute": Pool(lanes=2, niceness=10, minutes=60),
+    # The rings wait for `make test` and for this build, so the two share the processor evenly.
+    "release": Pool(lanes=1, niceness=10, minutes=75),
+    # Only the last rings need this build.
     "earlier": Pool(lanes=1, niceness=19, minutes=75),
     # `make test` first gives its own stages their time to end.
     "tier": Pool(lanes=1, niceness=0, minutes=75, grace_seconds=90),
     # One lane where stages cannot have networks of their own.
-    "clock": Pool(lanes=3, niceness=0, minutes=45, opens_ports=True),
+    "clock": Pool(lanes=4, niceness=0, minutes=45, opens_ports=True),
 }
 
 PROGRAM = ".build/release/mesh-node"
