@@ -4,62 +4,8 @@ import Glibc
 import Nodes
 import Primitives
 
-/// Backup, restore, and the way out when a majority of the voters is lost.
+/// Restore, and the way out when a majority of the voters is lost.
 extension Command {
-  static let backup = Command(
-    "backup", .operate, scope: .cluster, operands: "FILE", summary: "write the cluster's state to a file",
-    discussion: """
-      Any running node can provide the backup, which is consistent at one revision. It contains the configuration and its
-      history, the addresses of services, the trusted authorities and the roles. It does not contain the keys of nodes, tokens
-      and gossip, or the registry of workloads. Only its owner can read the file, which has a checksum. Write - for standard
-      output.
-
-      The values of Secrets stay encrypted with the join secret. Keep a copy of the join secret too, in another place.
-      """,
-    examples: ["sudo mesh-node backup mesh.backup"]
-  ) { arguments in
-    guard arguments.operands.count == 1 else { throw UsageError("specify the file: backup FILE") }
-    struct Written: Codable {
-      var file: String
-      var bytes: Int
-      var revision: UInt64
-      var objects: Int
-      /// nil where this host has none.
-      var joinSecretFile: String?
-    }
-    let path = arguments.operands[0] == "-" ? "/dev/stdout" : arguments.operands[0]
-    let client = try AdminClient(arguments)
-    let bytes = try client.bytes(AdminAPI.backup)
-    let secretPath = try ClusterFile.load(arguments).joinSecretPath
-    let hasSecret = access(secretPath, F_OK) == 0 || errno == EACCES
-    let advice = "keep it away from the cluster's hosts, with a copy of \(secretPath): its Secrets open with that alone"
-    if !hasSecret, (try? client.call(AdminAPI.status))?.allow != nil {
-      Terminal.errorLine("the Secrets of this backup open with the join secret alone: keep a copy of it from a control node")
-    } else if !hasSecret {
-      Terminal.errorLine(
-        "warning: the Secrets of this backup open with the join secret alone, and \(secretPath) is missing; "
-          + "if you have no copy, run mesh-node rotate-join-secret on a control node and take another backup")
-    }
-    do {
-      let backup = try Backup(bytes: bytes)
-      try replaceFile(path, with: bytes, mode: 0o600)
-      // What goes to standard output is the backup, and nothing else.
-      if ownDescriptor(path) == STDOUT_FILENO {
-        if hasSecret, isatty(STDERR_FILENO) == 1 { Terminal.errorLine(advice) }
-        return .done
-      }
-      let written = Written(
-        file: path, bytes: bytes.count, revision: backup.revision, objects: backup.objectCount,
-        joinSecretFile: hasSecret ? secretPath : nil)
-      try show(written, as: arguments.format) {
-        ["wrote \($0.file): revision \($0.revision), \($0.objects) objects, \($0.bytes) bytes"] + (hasSecret ? [advice] : [])
-      }
-    } catch let error as BackupError {
-      throw CommandFailure("what node \(client.node) gave is no backup: \(error)")
-    } catch let error as FileError { throw CommandFailure("\(error)") }
-    return .done
-  }
-
   static let restore = Command(
     "restore", .operate, scope: .node, operands: "FILE", summary: "create a new cluster from a backup",
     discussion: """

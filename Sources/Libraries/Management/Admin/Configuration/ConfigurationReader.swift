@@ -7,7 +7,6 @@ import MeshObjects
 import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
 
 /// Reads the stored objects and their history as this node has applied them.
 struct ConfigurationReader {
@@ -113,19 +112,5 @@ struct ConfigurationReader {
       return RevisionInfo(
         revision: revision.number.number, previous: revision.previous.number, author: revision.author, changes: changes)
     }
-  }
-
-  /// The state as this node has applied it: consistent at one revision, on any node.
-  func backup(for client: AuditedClient?) -> HTTPResponse {
-    let backup = Backup(
-      cluster: node.cluster.local.cluster.string, node: node.cluster.local.name.string,
-      milliseconds: node.clock.milliseconds(), version: node.settings.version.version, state: node.cluster.view.control)
-    node.audit?.note("configuration") { line in
-      line.add("action", "backup")
-      line.add("revision", backup.revision)
-      client?.add(to: &line)
-    }
-    return HTTPResponse(
-      status: 200, headers: [HTTPField("content-type", "application/octet-stream")], body: backup.bytes)
   }
 }

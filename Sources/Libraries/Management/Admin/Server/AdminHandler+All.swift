@@ -30,7 +30,7 @@ extension AdminHandler {
     AdminHandler(streaming: AdminAPI.watch) { try ObjectWatch(node: $0.node).watch($0.query, on: $0.exchange) },
     AdminHandler(AdminAPI.history) { ConfigurationReader(node: $0.node).history() }.afterCatchUp(),
     AdminHandler(AdminAPI.live) { try await AnalysisSource(node: $0.node).live($0.query) }.afterCatchUp(),
-    AdminHandler(raw: AdminAPI.backup) { ConfigurationReader(node: $0.node).backup(for: $0.client) }.afterCatchUp(),
+    AdminHandler(raw: AdminAPI.backup) { try await BackupReader(node: $0.node).backup($0.query, for: $0.client) },
     AdminHandler(AdminAPI.apply) { try await ConfigurationChanges(node: $0.node, client: $0.client).apply($1) },
     AdminHandler(AdminAPI.delete) { try await ConfigurationChanges(node: $0.node, client: $0.client).delete($1) },
     AdminHandler(AdminAPI.rollback) { try await ConfigurationChanges(node: $0.node, client: $0.client).rollback($1) },
