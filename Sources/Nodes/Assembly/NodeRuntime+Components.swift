@@ -47,6 +47,7 @@ extension NodeRuntime {
       FloatingAddressController(cluster: access, hostAddresses: ClusterFile.addressesOfThisHost) { [cluster] in
         try await cluster.publish(opaque: $0)
       },
+      maintenanceController,
       ReplacedProcessWatch(replaced: snapshots.replaced),
       StoppedUnitWatch(snapshots: snapshots),
       AttachmentProblems(reports: adminState.attachments),
@@ -78,6 +79,13 @@ extension NodeRuntime {
 
   private nonisolated func removeDeadNodes() async {
     await DeadNodeRemoval(node: services, fileSettings: file.settings) { [log] in log.warning($0) }.run()
+  }
+
+  private var maintenanceController: MaintenanceController {
+    let isInstalled = file.path == InstalledNode.clusterFile
+    return MaintenanceController(
+      cluster: access, hasBegun: { isInstalled && fileExists(InstalledNode.maintenanceFile) },
+      publish: { [cluster] in try await cluster.publish(opaque: $0) })
   }
 
   private var trialParticipant: TrialParticipant {

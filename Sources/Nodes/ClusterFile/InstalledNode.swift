@@ -6,6 +6,8 @@ public enum InstalledNode {
   public static let configurationDirectory = "/etc/mesh"
   public static let clusterFile = "\(configurationDirectory)/cluster.json"
   public static let stateDirectory = "/var/lib/mesh"
+  /// Exists during maintenance, and lists the attached units that ran before, one a line.
+  public static let maintenanceFile: String = "\(configurationDirectory)/maintenance"
   /// Carries the token from `mesh-node join` to the service.
   public static let tokenFile = "/run/mesh-join-token"
 

@@ -93,7 +93,7 @@ extension AttachedUnit {
   /// The units keep running, outside the mesh. They are withdrawn together, as each withdrawal may take seconds.
   static func detach(_ units: [AttachedUnit]) throws {
     // First, or a service would be stopped with a workload that it requires.
-    for path in units.flatMap(\.writtenPaths) { try UnitFile.remove(path) }
+    for path in units.flatMap(MaintenanceHold.paths) + units.flatMap(\.writtenPaths) { try UnitFile.remove(path) }
     if Systemctl.isRunning, !units.isEmpty {
       try Systemctl.run("daemon-reload")
       _ = try? Systemctl.run(["stop"] + units.flatMap { [$0.withdrawService, $0.workloadService, $0.persistentService] })

@@ -17,7 +17,7 @@ enum NodeChecks {
     }
     let awaited = status.waitingFor ?? []
     let others = try client.call(AdminAPI.members, query: "unseen=true").filter {
-      !$0.isLocal && ($0.state != MemberInfo.unseen || awaited.contains($0.name))
+      !$0.isLocal && $0.maintenance != true && ($0.state != MemberInfo.unseen || awaited.contains($0.name))
     }
     let peers = others.map {
       NetworkChecks.Peer(name: $0.name, address: node.peerAddress($0.address, second: $0.secondAddress))

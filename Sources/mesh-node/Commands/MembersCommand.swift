@@ -12,6 +12,7 @@ extension Command {
         suspect: it has missed a probe, and is declared dead unless it answers soon
         dead: it does not answer
         stopped: it was shut down and is still a member; JSON and YAML say left
+        maintenance: its host is in maintenance; JSON and YAML have the field maintenance beside the state
         left: it has left the cluster, and is being removed
         unseen: it is expected, but has not been seen since this node started; JSON and YAML have it only with --state unseen
 

@@ -7,17 +7,19 @@ import Primitives
 
 /// Takes this host out of service, the applications before their node, and brings it back in the opposite order.
 struct Maintenance {
-  /// Lists the units that ran, one a line. A reboot ends the maintenance, as it starts them.
-  private static let recordPath: String = "/run/mesh-maintenance"
+  /// Version 0.3.0 and its Ansible role know only the second, and a maintenance may span an upgrade.
+  private static let recordPaths: [String] = [InstalledNode.maintenanceFile, "/run/mesh-maintenance"]
 
   let client: AdminClient
   let timeout: Duration
 
-  static var hasBegun: Bool { fileExists(recordPath) }
+  static var hasBegun: Bool { recordPaths.contains(where: fileExists) }
 
   static var startCommand: String { hasBegun ? "sudo mesh-node maintenance end" : "sudo systemctl start mesh-node" }
 
-  private var recorded: [AttachedUnit] { (HostFile.lines(Self.recordPath) ?? []).compactMap { try? AttachedUnit(String($0)) } }
+  private var recorded: [AttachedUnit] {
+    Set(Self.recordPaths.flatMap { HostFile.lines($0) ?? [] }).sorted().compactMap { try? AttachedUnit(String($0)) }
+  }
 
   func begin(isForced: Bool) throws -> String {
     let running = AttachedUnit.running
@@ -25,7 +27,8 @@ struct Maintenance {
       throw CommandFailure("\(obstacle); nothing was stopped. To go on all the same, add --force")
     }
     let units = Set(recorded.map(\.unit) + running.map(\.unit)).sorted()
-    try UnitFile.write(units.map { "\($0)\n" }.joined(), to: Self.recordPath)
+    for path in Self.recordPaths { try UnitFile.write(units.map { "\($0)\n" }.joined(), to: path) }
+    try MaintenanceHold.place()
     if !running.isEmpty {
       Terminal.errorLine("stopping \(running.map(\.unit).joined(separator: ", ")) …")
       try Systemctl.run(["stop"] + running.flatMap(Self.systemdUnits))
@@ -34,27 +37,41 @@ struct Maintenance {
     if !persistent.isEmpty { try Systemctl.run(["stop"] + persistent) }
     Terminal.errorLine("stopping node \(client.node) …")
     try Systemctl.run("stop", InstalledNode.unit)
-    return "node \(client.node) and its attached units are stopped; to bring them back: mesh-node maintenance end"
+    return
+      "node \(client.node) and its attached units are stopped, also after a reboot; to bring them back: mesh-node maintenance end"
   }
 
   func end() async throws -> String {
     let deadline = ContinuousClock.now + timeout
     Terminal.errorLine("starting node \(client.node) …")
+    try MaintenanceHold.lift()
     try Systemctl.run("start", InstalledNode.unit)
     try await wait(until: deadline) { try client.call(AdminAPI.status).ready ? nil : "the node is not ready" }
-    let units = Self.hasBegun ? recorded : AttachedUnit.running
-    if !units.isEmpty {
-      Terminal.errorLine("starting \(units.map(\.unit).joined(separator: ", ")) …")
-      try Systemctl.run(["start"] + units.map(\.unit))
+    let hadBegun = Self.hasBegun
+    let units = (hadBegun ? recorded : AttachedUnit.running).map(\.unit)
+    let attached = AttachedUnit.all.filter { units.contains($0.unit) }
+    if !units.isEmpty { Terminal.errorLine("starting \(units.joined(separator: ", ")) …") }
+    // A unit that was detached meanwhile may be gone for good, and must not keep the host in maintenance.
+    for unit in units where !attached.contains(where: { $0.unit == unit }) { try? Systemctl.run("start", "--no-block", unit) }
+    if !attached.isEmpty { try Systemctl.run(["start", "--no-block"] + attached.map(\.unit)) }
+    try await wait(until: deadline) { try lack(among: attached) }
+    for path in Self.recordPaths where unlink(path) != 0 && errno != ENOENT {
+      throw CommandFailure("cannot remove \(path): \(errorText(errno))")
     }
-    let names = AttachedUnit.all.filter { attached in units.contains { $0.unit == attached.unit } }.compactMap(Self.workload)
-    try await wait(until: deadline) {
-      let healthy = try ownWorkloads().filter { $0.health == "healthy" }.map { "\($0.namespace)/\($0.name)" }
-      let missing = names.filter { !healthy.contains($0) }
-      return missing.isEmpty ? nil : "not healthy: \(missing.joined(separator: ", "))"
+    return hadBegun
+      ? "node \(client.node) is ready, and the units that ran before are healthy"
+      : "this host was not in maintenance; node \(client.node) is ready, and the units that run are healthy"
+  }
+
+  /// A workload without a port is healthy before its unit has started, so systemd is asked too.
+  private func lack(among units: [AttachedUnit]) throws -> String? {
+    let healthy = try ownWorkloads().filter { $0.health == "healthy" }.map { "\($0.namespace)/\($0.name)" }
+    let missing = units.compactMap { unit -> String? in
+      let state = (try? Systemctl.property("ActiveState", of: unit.unit)) ?? "unknown"
+      guard state == "active" else { return "\(unit.unit) (\(state))" }
+      return Self.workload(of: unit).flatMap { healthy.contains($0) ? nil : "\(unit.unit) (\($0))" }
     }
-    unlink(Self.recordPath)
-    return "node \(client.node) is ready, and the units that ran before are healthy"
+    return missing.isEmpty ? nil : "not healthy: \(missing.joined(separator: ", "))"
   }
 
   private func obstacle() throws -> String? {

@@ -8,6 +8,9 @@ extension Command {
     discussion: """
       A node that stops cuts its running applications off from their peers. These commands keep the order that a database
       cluster needs. They are for a node that the package has installed, and need root.
+
+      The maintenance lasts until the units are healthy again. Neither a reboot nor systemctl starts them or the node before
+      maintenance end. The node keeps its vote, and the other nodes report no error about it.
       """,
     subcommands: [
       Subcommand(

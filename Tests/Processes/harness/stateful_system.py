@@ -127,11 +127,21 @@ class System(contextlib.ExitStack):
               f"for unit in {UNITS}; do ln -s /dev/null $unit.service; done")
         self.callback(shell, f"umount {disk}")
         host = self.enter_context(Host(name, debian.swift_libraries(self.program), disk, self.image))
-        host.connect("hosts", f"{ADDRESSES[name]}/24")
+        self.connect(host)
         host.copy(APPS / "stateful_clients.py", "/opt/clients.py")
-        host.write("/etc/hosts", "127.0.0.1 localhost\n" + "".join(f"{address} {other}\n" for other, address in ADDRESSES.items()))
-        host.run(f"ip route add default via 192.0.2.1; cd /etc/systemd/system; for unit in {UNITS}; do rm $unit.service; done; systemctl daemon-reload")
+        host.run(f"cd /etc/systemd/system; for unit in {UNITS}; do rm $unit.service; done; systemctl daemon-reload")
         return host
+
+    def connect(self, host: Host) -> None:
+        host.connect("hosts", f"{ADDRESSES[host.name]}/24")
+        host.write("/etc/hosts", "127.0.0.1 localhost\n" + "".join(f"{address} {other}\n" for other, address in ADDRESSES.items()))
+        host.run("ip route add default via 192.0.2.1")
+
+    def reboot(self, host: Host) -> None:
+        host.run("ip link delete eth0")
+        host.__exit__()
+        host.__enter__()
+        self.connect(host)
 
     def configure(self, host: Host) -> None:
         """Outside the whole system, the timeouts are so long that a slow machine causes no election."""

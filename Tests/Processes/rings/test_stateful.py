@@ -244,7 +244,24 @@ def test_maintenance_stops_the_applications_first(system):
     assert "mesh-node maintenance end" in host.run("mesh-node check", check=False).stdout
     system.h1.refuses("mesh-node maintenance begin", "no quorum")
     system.query("insert into writes values (0)")
-    host.run("mesh-node maintenance end")
+    eventually(lambda: "maintenance" in problems(system.h1) and len(problems(system.h1)) == 1, "top has one line", 120)
+    assert [problem["level"] for problem in system.h1.json("mesh-node top -o json")["problems"]] == ["warning"]
+    assert "mesh-node forget" not in system.h1.text("mesh-node check")
+    assert "maintenance" in system.h1.text(f"mesh-node members | grep ^{host.name}")
+    assert len(system.h1.json("mesh-node status -o json")["consensus"]["voters"]) == 3
+
+
+def test_maintenance_outlasts_a_reboot_and_ends_with_the_units_back(system):
+    host = next(host for host in (system.h2, system.h3) if not host.succeeds("systemctl is-active mesh-node"))
+    host.run("systemctl disable patroni postgresql")
+    system.reboot(host)
+    host.run("systemctl start redis-server")
+    assert not host.succeeds("systemctl is-active patroni etcd redis-server mesh-node")
+    host.run("systemctl restart keepalived; mv /etc/patroni/config.yml /etc/patroni/away")
+    eventually(lambda: "patroni.service (inactive)" in host.run("mesh-node maintenance end --timeout 5s", check=False).stdout, "end fails", 120)
+    assert "maintenance" in problems(system.h1)
+    host.run("mv /etc/patroni/away /etc/patroni/config.yml; mesh-node maintenance end; systemctl is-active patroni")
+    eventually(lambda: "maintenance" not in problems(system.h1), "the others hear of the end", 60)
     system.await_replicas()
 
 

@@ -146,6 +146,11 @@ extension Problem.Code {
         advice:
           "`sudo mesh-node check` names the program. Stop it and start the unit. To keep it, run `mesh-node detach UNIT`.",
         remedy: "stop that program and start the unit, or detach the unit")
+    case .maintenance:
+      Entry(
+        .warning, "A host is [in maintenance](../operations.md#take-a-host-down).",
+        advice: "When the work is done, run `mesh-node maintenance end` on that host.",
+        remedy: "when the work is done, run there: mesh-node maintenance end")
     case .attachedContainer:
       Entry(
         .error, "An attached container or one of its ports is not captured, or the host of its label is not exposed.",

@@ -29,6 +29,7 @@ extension Problem {
     case movingAddress = "moving_address"
     case floatingAddress = "floating_address"
     case strangerOnPort = "stranger_on_port"
+    case maintenance
     case attachedContainer = "attached_container"
     case replacedProcess = "replaced_process"
     case siteLink = "site_link"

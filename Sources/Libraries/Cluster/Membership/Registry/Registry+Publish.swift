@@ -40,7 +40,7 @@ extension Registry {
     var written: [Written] = []
     defer { push(written, into: &effects) }
     for (key, body) in rows {
-      guard key.owner == owner, key.kind == .border || key.kind == .floatingAddress else { throw .invalid(key) }
+      guard key.owner == owner, [.border, .floatingAddress, .maintenance].contains(key.kind) else { throw .invalid(key) }
       let content: Row.Content = body.map(Row.Content.opaque) ?? .tombstone(deletedAtMilliseconds: 0)
       if row(key)?.content != content { written.append(try write(content, key: key, sign: sign, at: now)) }
     }

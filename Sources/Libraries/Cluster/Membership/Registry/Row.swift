@@ -34,6 +34,8 @@ public struct RowKind: RawRepresentable, Hashable, Comparable, Sendable {
   public static let border: RowKind = RowKind(rawValue: 4)
   /// A further address that the owner's host has now, as the row's name. Carried as `opaque`.
   public static let floatingAddress: RowKind = RowKind(rawValue: 5)
+  /// The owner's host is in maintenance. At most one row, carried as `opaque`.
+  public static let maintenance: RowKind = RowKind(rawValue: 6)
 
   public static func < (a: RowKind, b: RowKind) -> Bool { a.rawValue < b.rawValue }
 }

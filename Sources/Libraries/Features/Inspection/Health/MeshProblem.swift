@@ -36,7 +36,7 @@ public struct MeshProblem: Sendable, Hashable {
     switch code {
     case .notAMember: return [.noQuorum, .nodeDown, .gossipFailure, .certificateInvalid].contains(other.code) || isOutOfReach
     case .noQuorum where other.code == .nodeDown: return isAtSameNode
-    case .noQuorum, .nodeDown:
+    case .noQuorum, .nodeDown, .maintenance:
       return isAtSameNode && (isOutOfReach || other.refusal != nil || [.workloadStopped, .gatewayClosed].contains(other.code))
     case .workloadStopped: return isAtSameNode && isOutOfReach
     case .clockSkew: return isAtSameNode && [.certificateInvalid, .certificateExpiring].contains(other.code)
@@ -77,8 +77,11 @@ extension [MeshProblem] {
     var all = self
     for index in indices where causes[index] != nil {
       let cause = root(of: index)
-      all[cause].consequences.append(self[index])
-      all[cause].level = Swift.max(all[cause].level, self[index].level)
+      var consequence = self[index]
+      // Peers go on calling a host in maintenance. That is expected, unlike a service that has no other host.
+      if self[cause].code == .maintenance, consequence.code != .noEndpoint { consequence.level = .atRisk }
+      all[cause].consequences.append(consequence)
+      all[cause].level = Swift.max(all[cause].level, consequence.level)
     }
     let roots = indices.filter { causes[$0] == nil }.map { all[$0] }
     return roots.filter { $0.level == .failing } + roots.filter { $0.level != .failing }

@@ -103,7 +103,8 @@ actor OverviewCache {
   private func facts(_ traffic: MeshTraffic, _ view: ClusterView, _ endpoints: ServiceEndpoints) -> MeshHealth.Facts {
     var facts = MeshHealth.Facts(now: clock.milliseconds())
     let now = EventLoop.monotonicNow()
-    facts.nodes = view.members.filter { $0.state != .left }.map { member in
+    facts.nodes = view.members.filter { $0.state != .left && ($0.state.isLive || !view.isInMaintenance($0.name)) }.map {
+      member in
       let isDead = member.state == .dead
       let age = UInt64(max(0, (now - member.since).inMilliseconds))
       return MeshHealth.Facts.Node(
@@ -115,7 +116,8 @@ actor OverviewCache {
     facts.drainedHosts = endpoints.hosts { view.control.posture(of: $0) == .draining }
     facts.hostProblems = HostProblems.all(traffic, view, at: now)
     facts.isQuorumLost = !view.quorum.isReachable
-    facts.absentVoters = view.quorum.missing.filter { view.member($0)?.state != .dead }.map(\.string)
+    facts.absentVoters = view.quorum.missing.filter { view.member($0)?.state != .dead || view.isInMaintenance($0) }.map(
+      \.string)
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }
     facts.openGuards = guards.open.map { ($0.object, $0.reason) }
     facts.refusals = traffic.refusals

@@ -44,7 +44,8 @@ public struct DeadNodeRemoval: Sendable {
     return watch.due(
       after: period, in: view.control, live: Set(view.members.filter(\.state.isLive).map(\.name)),
       lost: Dictionary(lost) { first, _ in first }, consensus: Set(view.raft.configuration.members),
-      at: EventLoop.monotonicNow())
+      at: EventLoop.monotonicNow()
+    ).filter { !view.isInMaintenance($0) }
   }
 
   private func forgetDue(by watch: inout DeadNodeWatch, in term: Term) async {

@@ -34,7 +34,8 @@ struct ClusterStatus {
         workloads: workloads[member.name]?.count { !$0.row.isGateway } ?? 0, revision: served[member.name],
         gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.name,
         posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))",
-        nodeClass: nodeClass(of: member.name, view), allow: grant(of: member.name, view))
+        nodeClass: nodeClass(of: member.name, view), allow: grant(of: member.name, view),
+        maintenance: view.isInMaintenance(member.name) ? true : nil)
     }
     guard page.includesUnseen else { return page.select(from: seen) }
     let listed = Dictionary(node.cluster.local.listed.map { ($0.name, $0.address.host) }) { first, _ in first }
@@ -44,7 +45,8 @@ struct ClusterStatus {
         incarnation: 0, locality: view.control.nodes[name]?.locality ?? "",
         since: node.settings.startedAt.duration(to: .now).inSeconds, consensus: duty(of: name, view),
         roles: view.control.roles.roles(heldBy: name).map { "\($0)" }, workloads: 0, gateway: false, isLocal: false,
-        nodeClass: nodeClass(of: name, view), allow: grant(of: name, view))
+        nodeClass: nodeClass(of: name, view), allow: grant(of: name, view), maintenance: view.isInMaintenance(name) ? true : nil
+      )
     }
     return page.select(from: (seen + unseen).sorted { $0.name < $1.name })
   }

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Controllers
 import Inspection
 import Membership
 import MeshActors
@@ -18,7 +19,11 @@ enum HostProblems {
     let voter = view.onlyVoterNote.map {
       MeshHealth.Facts.HostProblem(Problem(.singleVoter, $0), at: [view.raft.configuration.voters[0].string])
     }
-    return stopped(view, at: now) + [voter].compactMap(\.self) + clocks(traffic.clockLeads) + reported(traffic.problems)
+    let maintained = view.nodesInMaintenance.map {
+      MeshHealth.Facts.HostProblem(MaintenanceController.problem(of: $0), at: [$0.string])
+    }
+    return maintained + stopped(view, at: now) + [voter].compactMap(\.self) + clocks(traffic.clockLeads)
+      + reported(traffic.problems)
   }
 
   /// A problem that several nodes have is one.
@@ -37,7 +42,7 @@ enum HostProblems {
   }
 
   private static func stopped(_ view: ClusterView, at now: Instant) -> [MeshHealth.Facts.HostProblem] {
-    ExpectedNode.all(in: view).filter { node in
+    ExpectedNode.all(in: view).filter { !view.isInMaintenance($0.name) }.filter { node in
       node.member.map { $0.state == .left && now - $0.since >= stopGracePeriod } ?? true
     }.map { node in
       let state = node.member == nil ? "has not been heard of" : "is stopped"

@@ -31,6 +31,8 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public var nodeClass: String?
   /// The grant of a worker node: `NAMESPACE[/ACCOUNT]`.
   public var allow: [String]?
+  /// True while its host is in maintenance, otherwise nil.
+  public var maintenance: Bool?
 }
 
 extension MemberInfo {
@@ -38,7 +40,10 @@ extension MemberInfo {
   public static let unseen: String = "unseen"
 
   /// The state in tables.
-  public var shownState: String { state == "alive" ? posture ?? state : MemberState.shown(state, posture: posture) }
+  public var shownState: String {
+    if maintenance == true { return "maintenance" }
+    return state == "alive" ? posture ?? state : MemberState.shown(state, posture: posture)
+  }
 }
 
 /// One row of `mesh-node roles`.

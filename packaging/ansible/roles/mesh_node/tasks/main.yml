@@ -51,20 +51,24 @@
 
 - name: Look whether the host is in maintenance
   ansible.builtin.stat:
-    path: /run/mesh-maintenance
+    path: "{{ item }}"
+  # Version 0.3.0 writes only the second.
+  loop: [/etc/mesh/maintenance, /run/mesh-maintenance]
   register: mesh_node_maintenance
 
 - name: Say that the node stays stopped
   ansible.builtin.debug:
     msg: "{{ inventory_hostname }} is in maintenance, so its node is not started and nothing is attached."
-  when: mesh_node_maintenance.stat.exists
+  when: mesh_node_maintenance.results | map(attribute='stat.exists') is any
 
 - name: Bootstrap or join
   ansible.builtin.include_tasks: membership.yml
   when: not mesh_node_file.stat.exists
 
 - name: Wait for the node, and attach applications
-  when: not mesh_node_maintenance.stat.exists and (mesh_node_file.stat.exists or not ansible_check_mode)
+  when:
+    - mesh_node_maintenance.results | map(attribute='stat.exists') is not any
+    - mesh_node_file.stat.exists or not ansible_check_mode
   block:
     - name: Wait for the node
       ansible.builtin.import_tasks: readiness.yml

@@ -1,0 +1,67 @@
+import Cluster
+import Consensus
+import Membership
+import Primitives
+import Problems
+
+/// Tells the other nodes of this host's maintenance. Under the configuration role, it keeps the log's list of such hosts.
+package struct MaintenanceController: NodeComponent {
+  package typealias Publish = @Sendable ([(key: RowKey, body: [UInt8]?)]) async throws -> Void
+
+  /// How soon the end of a maintenance is noticed. Its beginning shows when a workload or the node stops.
+  private static let interval: Duration = .milliseconds(250)
+  /// For a row that arrives after its node has stopped. Following the registry would cost the leader a look at all nodes.
+  private static let idleInterval: Duration = .seconds(10)
+  /// Several elections fit into it.
+  private static let writeTimeout: Duration = .seconds(10)
+
+  private let cluster: any ClusterAccess
+  private let hasBegun: @Sendable () -> Bool
+  private let publish: Publish
+
+  package init(cluster: any ClusterAccess, hasBegun: @escaping @Sendable () -> Bool, publish: @escaping Publish) {
+    self.cluster = cluster
+    self.hasBegun = hasBegun
+    self.publish = publish
+  }
+
+  package static func problem(of node: NodeName) -> Problem {
+    Problem(.maintenance, "Node \(node) is in maintenance", scope: .local)
+  }
+
+  package func run() async {
+    async let recording: Void = Reconciler(cluster, on: [.members, .trust], holding: .configuration).run { await record() }
+    await Reconciler(cluster, on: .registry).run { await announce() }
+    await recording
+  }
+
+  package func stop(_ phase: StopPhase) async {
+    if case .leaving = phase { _ = await announce() }
+  }
+
+  package func problems() async -> [Problem] { cluster.view.nodesInMaintenance.map(Self.problem) }
+
+  private func announce() async -> Reconciler.Next {
+    let name = cluster.local.name
+    let isOn = hasBegun()
+    if isOn != cluster.view.announcesMaintenance(name) {
+      do { try await publish([(MaintenanceKeys.row(of: name), isOn ? [1] : nil)]) } catch { return .retry() }
+    }
+    return isOn ? .after(Self.interval) : .never
+  }
+
+  private func record() async -> Reconciler.Next {
+    let view = cluster.view
+    let wanted = Set(view.nodesInMaintenance.map { MaintenanceKeys.records.key(name: $0.string) })
+    let recorded = Set(view.control.auxiliary.mesh[MaintenanceKeys.records].keys)
+    if wanted != recorded {
+      var change = AuxiliaryChange()
+      change.puts = wanted.subtracting(recorded).sorted().map { ObjectPut(key: $0, bytes: Array("{}".utf8)) }
+      change.deletes = recorded.subtracting(wanted).sorted()
+      guard (try? await cluster.write(change, author: "maintenance", within: Self.writeTimeout)) == true else {
+        return .retry()
+      }
+    }
+    return .after(wanted.isEmpty ? Self.idleInterval : Self.interval)
+  }
+}
