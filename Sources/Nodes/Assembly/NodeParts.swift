@@ -66,9 +66,15 @@ struct NodeParts {
       remembered = try storage.controlState()
       authority = try NodeAuthority(
         directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds,
-        lifetime: remembered?.settings.lifetime(.authoritySeconds) ?? file.certificates.authority)
+        lifetime: remembered?.settings.lifetime(.authoritySeconds) ?? file.certificates.authority,
+        logged: remembered?.trust.anchors(of: node.name).compactMap(\.parsed) ?? [])
+      operatorRoots = OperatorRoots(in: pki).certificates
+      trust = try (remembered ?? ControlState()).trustBundle(
+        of: node.name, own: authority.certificate, trustDomain: authority.trustDomain, operatorRoots: operatorRoots)
       identity = try NodeIdentity(
-        directory: pki, authority: authority, node: node.name, now: clock.seconds, lifetime: file.certificates.node)
+        directory: pki, authority: authority, node: node.name, now: clock.seconds, lifetime: file.certificates.node,
+        trust: trust)
+      for case let repair? in [authority.repair, identity.repair] { log.warning(repair) }
       let before = StoredFact.number(try storage.value(StoredFact.incarnation)) ?? 0
       incarnation = max(clock.milliseconds(), before + 1)
       storage.set(StoredFact.incarnation, StoredFact.bytes(incarnation))
@@ -78,9 +84,6 @@ struct NodeParts {
         cluster: file.cluster, joinSecret: found?.secret, key: SecretsKeyFile(in: pki).key, prepared: secretFiles.prepared,
         mark: remembered?.identity?.secret)
       rememberedRows = try storage.savedRows()
-      operatorRoots = OperatorRoots(in: pki).certificates
-      trust = try (remembered ?? ControlState()).trustBundle(
-        of: node.name, own: authority.certificate, trustDomain: authority.trustDomain, operatorRoots: operatorRoots)
       audit = try Self.auditLog(file, node, clock)
       denials = DenialLog(audit)
     } catch let error as Departed {

@@ -48,6 +48,7 @@ extension NodeRuntime {
         try await cluster.publish(opaque: $0)
       },
       maintenanceController,
+      BackgroundJob { await ControlKeyFile(in: self.parts.directory).follow(self.cluster) },
       ReplacedProcessWatch(replaced: snapshots.replaced),
       StoppedUnitWatch(snapshots: snapshots),
       AttachmentProblems(reports: adminState.attachments),

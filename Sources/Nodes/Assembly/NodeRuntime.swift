@@ -166,7 +166,9 @@ actor NodeRuntime {
       await keySets.follow(snapshots)
       await modules.want(snapshots.modules)
       judgeAdmissions()
-      await cluster.prepare(authorityKey: parts.authority.key, contacts: options.token?.contacts ?? [])
+      await cluster.prepare(
+        authorityKey: parts.authority.key, contacts: options.token?.contacts ?? [],
+        controlKey: options.token == nil ? ControlKeyFile(in: parts.directory).key : [])
       try links.listen()
       try await cluster.start(forward: RemoteProposals.forward(using: system))
       try startServers()

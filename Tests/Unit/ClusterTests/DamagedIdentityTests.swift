@@ -30,12 +30,48 @@ struct DamagedIdentityTests {
     }
   }
 
-  @Test(arguments: ["ca-cert.pem", "ca-key.pem", "node-key.pem"])
-  func `a damaged key or authority is named with what to do`(file: String) throws {
+  @Test func `a key that rotted anywhere is replaced, or still signs`() throws {
     let directory = try StorageTests.Directory()
     _ = try identity(in: directory.path)
-    let path = "\(directory.path)/\(file)"
-    try replaceFile(path, with: Array("damaged".utf8), mode: 0o600)
+    let path = "\(directory.path)/node-key.pem"
+    let whole = try readFile(path, bytesMax: 65_536)
+    for place in whole.indices {
+      var rotten = whole
+      rotten[place] ^= 4
+      try replaceFile(path, with: rotten, mode: 0o600)
+      let found = try identity(in: directory.path)
+      #expect(try found.leaf?.publicKey.isValid(found.key.sign([1]), for: [1]) == true, "byte \(place)")
+    }
+  }
+
+  @Test func `the certificate of a CA that rotted anywhere comes back from the log`() throws {
+    let directory = try StorageTests.Directory()
+    func certificate(logged: [Certificate]) throws -> Certificate {
+      try NodeAuthority(
+        directory: directory.path, trustDomain: "cluster.local", node: NodeName("n1"), now: now, lifetime: .seconds(1_000),
+        logged: logged
+      ).certificate
+    }
+    let first = try certificate(logged: [])
+    for place in first.pem.indices {
+      var rotten = first.pem
+      rotten[place] ^= 4
+      try replaceFile("\(directory.path)/ca-cert.pem", with: rotten, mode: 0o644)
+      #expect(try certificate(logged: [first]) == first, "byte \(place)")
+    }
+  }
+
+  @Test(arguments: ["missing", "", "damaged", "another"])
+  func `a lost key of the CA is named with what to do`(content: String) throws {
+    let directory = try StorageTests.Directory()
+    _ = try identity(in: directory.path)
+    let path = "\(directory.path)/ca-key.pem"
+    unlink(path)
+    if content == "another" {
+      try PrivateKey.generate().store(at: path)
+    } else if content != "missing" {
+      try replaceFile(path, with: Array(content.utf8), mode: 0o600)
+    }
     #expect { _ = try identity(in: directory.path) } throws: { error in
       "\(error)".hasPrefix("\(path): ") && "\(error)".contains("mesh-node forget") && "\(error)".contains("mesh-node restore")
     }

@@ -18,6 +18,8 @@ struct Newcomers {
   var introduced: Set<NodeName> = []
   /// The log's control key as the links have it.
   var controlKey: [UInt8] = []
+  /// The copy on the disk of a worker node, which counts until that has the log again.
+  var storedControlKey: [UInt8] = []
   /// The check of the join secret whose control key the log is known to have.
   var announcedSecret: [UInt8] = []
 
@@ -130,8 +132,10 @@ extension ClusterCore {
     let (rights, seal) = (raft.state.rights, secrets.seal)
     let key = rights.admissions.controlKey
     newcomers.controlKey = key
-    guard !rights.isWorker(local.name) else {
-      return links.prove(MemberKeys(authority: authorityKey, shared: [], controlKey: try? PublicKey(der: key)))
+    let usesStored = key.isEmpty && !newcomers.storedControlKey.isEmpty
+    guard !rights.isWorker(local.name), !usesStored else {
+      let known = try? PublicKey(der: usesStored ? newcomers.storedControlKey : key)
+      return links.prove(MemberKeys(authority: authorityKey, shared: [], controlKey: known))
     }
     links.prove(MemberKeys(authority: authorityKey, shared: seal.memberKeys, control: key.isEmpty ? [] : seal.controlKeys))
   }

@@ -49,7 +49,8 @@ public actor ClusterRuntime {
   /// Before links listen.
   ///
   /// - Parameter contacts: the nodes that a join token names, which may be newer than those of the cluster file.
-  public func prepare(authorityKey: PrivateKey, contacts: [Seed]) {
+  public func prepare(authorityKey: PrivateKey, contacts: [Seed], controlKey: [UInt8] = []) {
+    core.newcomers.storedControlKey = controlKey
     core.authorityKey = authorityKey
     core.membership.prove(by: PairKeys(cluster: local.cluster, authority: authorityKey))
     core.classesChanged()

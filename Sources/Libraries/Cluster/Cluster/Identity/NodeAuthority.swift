@@ -8,27 +8,46 @@ import Synchronization
 /// either. The new one is used once the log has it, or when the old one is of no use any more.
 public final class NodeAuthority: Sendable {
   public let trustDomain: String
+  /// Tells of a damaged file that was replaced at the start.
+  public let repair: String?
   private let directory: String
   private let lifetime: Int64
   private let signer: Mutex<CertificateSigner>
   private let operators = Mutex<OperatorAuthority?>(nil)
 
   /// Loads the authority of a data directory, or makes one. One that is not valid now is renewed at once.
-  public init(directory: String, trustDomain: String, node: NodeName, now: Int64, lifetime: Duration) throws {
+  ///
+  /// - Parameter logged: its certificates in the log, of which one replaces a damaged file.
+  public init(
+    directory: String, trustDomain: String, node: NodeName, now: Int64, lifetime: Duration, logged: [Certificate] = []
+  ) throws {
     let keyPath = "\(directory)/ca-key.pem"
-    let certificatePath = Self.certificatePath(directory)
+    let path = Self.certificatePath(directory)
     let seconds = Int64(lifetime.inSeconds)
     self.trustDomain = trustDomain
     self.directory = directory
     self.lifetime = seconds
+    let lost = FileError(
+      "\(keyPath): the key of this node's CA is lost or damaged; bring the file back from a copy, or \(StorageError.lostDisk)")
+    if !fileExists(keyPath), fileExists(path) { throw lost }
+    guard let key = try fileExists(keyPath) ? StoredKey.load(keyPath) : StoredKey.make(keyPath) else { throw lost }
+    let chain = try Self.load(path)
+    let copy = logged.filter { (try? $0.publicKey) == key.publicKey }.max { $0.notAfter < $1.notAfter }
     let signer: CertificateSigner
-    if fileExists(keyPath) && fileExists(certificatePath) {
-      signer = try Self.load(certificatePath, key: StoredKey.loadOrMake(keyPath))
+    if let first = chain.first, first.isSelfSigned || chain.count > 1 || first == copy || copy == nil,
+      (try? first.publicKey) == key.publicKey
+    {
+      // An authority that an operator's root signed travels with its certificates.
+      signer = try CertificateSigner(certificate: first, key: key, intermediates: chain.count > 1 ? chain : [])
+      repair = nil
     } else {
-      let key = try StoredKey.loadOrMake(keyPath)
-      signer = try CertificateSigner.selfSigned(
-        trustDomain: trustDomain, node: node, key: key, now: now, lifetime: seconds)
-      try Self.keep(signer, at: certificatePath)
+      guard copy != nil || chain.isEmpty else { throw lost }
+      signer =
+        try copy.map { try CertificateSigner(certificate: $0, key: key) }
+        ?? CertificateSigner.selfSigned(trustDomain: trustDomain, node: node, key: key, now: now, lifetime: seconds)
+      let event = fileExists(path) ? DamagedFile.setAside(path, because: "it holds no certificate of this node's CA") : nil
+      repair = event.map { "\($0); this node has written it again" }
+      try Self.keep(signer, at: path)
     }
     self.signer = Mutex(signer)
     _ = try renewIfInvalid(at: now)
@@ -40,13 +59,12 @@ public final class NodeAuthority: Sendable {
     try replaceFile(path, with: signer.certificate.pem, mode: 0o644)
   }
 
-  private static func load(_ path: String, key: PrivateKey) throws -> CertificateSigner {
-    let chain = try IdentityFile.read(path) { try Certificate.load(path) }
-    guard let certificate = chain.first else {
-      throw FileError("\(path) holds no certificate; remove it and the key beside it to make new ones")
+  /// Empty when the file is missing or damaged.
+  private static func load(_ path: String) throws -> [Certificate] {
+    do { return fileExists(path) ? try Certificate.load(path) : [] } catch {
+      if case .file = error { throw error }
+      return []
     }
-    // An authority that an operator's root signed travels with its certificates.
-    return try CertificateSigner(certificate: certificate, key: key, intermediates: chain.count > 1 ? chain : [])
   }
 
   public var certificate: Certificate { signer.withLock { $0.certificate } }
@@ -127,25 +145,5 @@ public final class NodeAuthority: Sendable {
     let signer = signer.withLock { $0 }
     return [try signer.issue(for: request, identity: identity, now: now, lifetime: Int64(lifetime.inSeconds), mark: mark)]
       + signer.intermediates
-  }
-}
-
-/// Keys on disk: created exclusively, readable by their owner only.
-enum StoredKey {
-  static func loadOrMake(_ path: String) throws -> PrivateKey {
-    if fileExists(path) { return try IdentityFile.read(path) { try PrivateKey(contentsOf: path) } }
-    let key = PrivateKey.generate()
-    try key.store(at: path)
-    return key
-  }
-}
-
-/// A file without which the node is no longer who it was.
-enum IdentityFile {
-  /// Names the file when it is damaged, and what can be done then.
-  static func read<Content>(_ path: String, _ content: () throws -> Content) throws -> Content {
-    do { return try content() } catch let error as CertificateError {
-      throw FileError("\(path): \(error); bring the file back from a copy, or \(StorageError.lostDisk)")
-    }
   }
 }

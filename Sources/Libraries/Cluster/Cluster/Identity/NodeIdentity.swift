@@ -8,6 +8,8 @@ import Primitives
 public struct NodeIdentity: Sendable {
   public let id: SPIFFEID
   public let key: PrivateKey
+  /// Tells of a damaged key that was replaced.
+  public let repair: String?
   /// Leaf first.
   public private(set) var chain: [Certificate]
   /// The last certificate from the holder of the role is not valid any more, and the node's own stands in for it.
@@ -18,13 +20,18 @@ public struct NodeIdentity: Sendable {
   private static let marginSecondsMax: Int64 = 5
 
   /// Loads the identity of a data directory, or makes one.
-  public init(directory: String, authority: NodeAuthority, node: NodeName, now: Int64, lifetime: Duration) throws {
+  ///
+  /// - Parameter trust: a stored certificate that it refuses is replaced, since no link would open to renew it.
+  public init(
+    directory: String, authority: NodeAuthority, node: NodeName, now: Int64, lifetime: Duration, trust: TrustBundle? = nil
+  ) throws {
     id = try SPIFFEID.node(trustDomain: authority.trustDomain, name: node)
-    key = try StoredKey.loadOrMake("\(directory)/node-key.pem")
+    (key, repair) = try StoredKey.loadOrMake("\(directory)/node-key.pem")
     chainPath = "\(directory)/node-cert.pem"
     self.lifetime = lifetime
     chain = try StoredChain.load(chainPath, key: key, id: id, validAt: .min) ?? []
-    _ = try selfIssueIfInvalid(by: authority, at: now)
+    if let trust, trust.identityIgnoringTime(of: chain, as: .server) == nil { chain = [] }
+    if try certify(by: authority, at: now) { CertificateWriter.write(chain, to: chainPath) }
   }
 
   public var leaf: Certificate? { chain.first }
@@ -38,13 +45,19 @@ public struct NodeIdentity: Sendable {
 
   /// Replaces a certificate that is missing, about to expire or not valid yet; false when it is none of these.
   public mutating func selfIssueIfInvalid(by authority: NodeAuthority, at now: Int64) throws -> Bool {
+    guard try certify(by: authority, at: now) else { return false }
+    CertificateWriter.writeSoon(chain, to: chainPath)
+    return true
+  }
+
+  private mutating func certify(by authority: NodeAuthority, at now: Int64) throws -> Bool {
     if let leaf {
       let life = leaf.notAfter - leaf.notBefore - TLSLimits.certificateBackdateSeconds
       if leaf.isValid(at: now), leaf.notAfter - now > min(Self.marginSecondsMax, life / 5) { return false }
     }
     let hadCertificate = leaf != nil
     let request = try CertificateSigningRequest.make(key: key, identity: id)
-    try renew(try authority.issue(for: request, identity: id, now: now, lifetime: lifetime))
+    chain = try authority.issue(for: request, identity: id, now: now, lifetime: lifetime)
     hasLapsed = hadCertificate
     return true
   }

@@ -11,13 +11,12 @@ enum StoredChain {
     return chain
   }
 
-  /// Throws only when the chain does not fit. A full disk must not keep a certificate from use: one that the next start lacks is
-  /// issued again.
+  /// Throws only when the chain does not fit.
   static func replace(_ path: String, with chain: [Certificate], key: PrivateKey, id: SPIFFEID) throws {
     guard let leaf = chain.first, try fits(leaf, key, id) else {
       throw FileError("the issued certificate is not for the key and identity \(id)")
     }
-    try? replaceFile(path, with: chain.flatMap(\.pem), mode: 0o644)
+    CertificateWriter.writeSoon(chain, to: path)
   }
 
   private static func fits(_ leaf: Certificate, _ key: PrivateKey, _ id: SPIFFEID) throws -> Bool {

@@ -6,6 +6,8 @@ public struct WorkloadIdentity: Sendable {
   /// Its trust domain follows the certificate: the cluster may be renamed.
   public private(set) var id: SPIFFEID
   public let key: PrivateKey
+  /// Tells of a damaged key that was replaced.
+  public let repair: String?
   /// Leaf first; empty until the first certificate is issued.
   public private(set) var chain: [Certificate]
   private let chainPath: String
@@ -17,7 +19,7 @@ public struct WorkloadIdentity: Sendable {
   ) throws {
     id = try SPIFFEID.workload(trustDomain: trustDomain, namespace: namespace, serviceAccount: serviceAccount)
     let base = "\(directory)/workload.\(namespace).\(serviceAccount)"
-    key = try StoredKey.loadOrMake("\(base)-key.pem")
+    (key, repair) = try StoredKey.loadOrMake("\(base)-key.pem")
     chainPath = "\(base)-cert.pem"
     chain = try StoredChain.load(chainPath, key: key, id: id, validAt: now) ?? []
     for alias in aliases where chain.isEmpty {

@@ -131,7 +131,8 @@ final class Database {
   private func error(_ code: Int32) -> StorageError {
     let detail = String(cString: sqlite3_errmsg(handle))
     switch code & 0xFF {
-    case SQLITE_CORRUPT, SQLITE_NOTADB: return .corrupt(file: file, detail: detail)
+    // The statements are fixed, so a general error means that the file's header or schema has changed.
+    case SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR: return .corrupt(file: file, detail: detail)
     case SQLITE_FULL: return .full(file: file, detail: reasonForRefusal() ?? detail)
     // Quotas and limits have no code of their own: to SQLite they are errors of the disk.
     case SQLITE_IOERR where sqlite3_extended_errcode(handle) == Self.failedWrite:

@@ -37,6 +37,26 @@ final class LocalStore {
       [.text(key), .blob(value), .integer(UInt64(CRC32C.checksum(of: value)))])
   }
 
+  /// Reads the whole file, so that damage shows at the start and not at some later write.
+  func verify() throws(StorageError) {
+    try database.execute("PRAGMA integrity_check(1)") { (row) throws(StorageError) in
+      guard row == [.text("ok")] else { throw .corrupt(file: database.file, detail: "its pages do not fit together") }
+    }
+    for key in try keys() { _ = try value(key) }
+    try database.execute("SELECT idx, body, crc FROM applied LIMIT 1")
+    _ = try rows.saved()
+    // A damaged header can make the file read-only.
+    try database.transaction { () throws(StorageError) in }
+  }
+
+  func keys() throws(StorageError) -> [String] {
+    var keys: [String] = []
+    try database.execute("SELECT key FROM facts") { row in
+      if case .text(let key) = row[0] { keys.append(key) }
+    }
+    return keys
+  }
+
   // MARK: The registry
 
   func savedRows() throws(StorageError) -> SavedRows? {

@@ -14,7 +14,7 @@ public final class NodeStorage: Sendable {
 
   /// What the Raft server had promised before this start.
   public let recovered: RecoveredState
-  /// What people have to know of the log that was found, a line each.
+  /// What people have to know of the files that were found, a line each.
   public let notes: [String]
   /// Nil once closed. Locked by the storage thread, and before it has work.
   private let stores: Mutex<Stores?>
@@ -34,8 +34,9 @@ public final class NodeStorage: Sendable {
     let kept = recovered.snapshot?.position.index
     snapshotFiles = raft.snapshotFiles
     snapshotFiles.remove { $0 != kept }
+    let repair = try LocalStoreRepair(directory: directory).run()
     local = Mutex(try LocalStore(directory: directory))
-    notes = raft.notes
+    notes = raft.notes + [repair].compactMap(\.self)
     stores = Mutex(Stores(lock: lock, raft: raft))
     background = StorageExecutor()
     executor = StorageExecutor()
@@ -161,7 +162,10 @@ public final class NodeStorage: Sendable {
   }
 
   private func withLocalStore(_ body: @Sendable (LocalStore) throws -> Void) -> (any Error)? {
-    local.withLock { Self.attempt($0, body) }
+    let error = local.withLock { Self.attempt($0, body) }
+    // The next start repairs this file, so the remedy for a lost disk would be wrong.
+    if case .corrupt(let file, let detail)? = error as? StorageError { return StorageError.io(file: file, detail: detail) }
+    return error
   }
 
   private static func attempt<Store>(_ store: Store?, _ body: @Sendable (Store) throws -> Void) -> (any Error)? {

@@ -18,9 +18,10 @@ public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case io(file: String, detail: String)
 
   /// What to do where a node cannot go on with what is on its disk.
-  static let lostDisk = """
-    let the cluster forget this node (mesh-node forget, on another one), move the data directory away and start this node again, \
-    so that it gets its state from the others; a node without others begins anew with a backup (mesh-node restore)
+  static let lostDisk: String = """
+    let the cluster forget this node (mesh-node forget, on another one), move the data directory away and start this node again; \
+    if the cluster is hardened or has grown by tokens, move cluster.json away too, and join with a new token; \
+    a node without others begins anew with a backup (mesh-node restore)
     """
 
   public var description: String {
@@ -30,8 +31,7 @@ public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     case .corrupt(let file, let detail):
       "\(file) is corrupt (\(detail)); \(Self.lostDisk)"
     case .missing(let file):
-      "\(file) is gone although this data directory was in use; restore it, or move the whole directory away so that "
-        + "the node joins anew"
+      "\(file) is gone although this data directory was in use; \(Self.lostDisk)"
     case .foreign(let file, let what, let found, let expected):
       "\(file) belongs to the \(what) '\(found)', not '\(expected)'; give each node its own dataDirectory"
     case .newerFormat(let file, let found):

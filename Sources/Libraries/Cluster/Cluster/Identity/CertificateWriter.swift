@@ -1,0 +1,33 @@
+import Networking
+import Synchronization
+
+/// Writes certificates that can be had again, so a disk that is full or stalls must not keep them from use.
+enum CertificateWriter {
+  /// The latest content of each path, which bounds what a stalled disk piles up. Nil while no thread writes.
+  private static let pending: Mutex<[String: [Certificate]]?> = Mutex(nil)
+
+  static func write(_ certificates: [Certificate], to path: String) {
+    try? replaceFile(path, with: certificates.flatMap(\.pem), mode: 0o644)
+  }
+
+  static func writeSoon(_ certificates: [Certificate], to path: String) {
+    let needsThread: Bool = pending.withLock { files in
+      let wasIdle = files == nil
+      if wasIdle { files = [:] }
+      files?[path] = certificates
+      return wasIdle
+    }
+    guard needsThread else { return }
+    let thread = StorageExecutor()
+    thread.run { while let file = next() { write(file.value, to: file.key) } }
+    thread.stop()
+  }
+
+  private static func next() -> (key: String, value: [Certificate])? {
+    pending.withLock { files in
+      let file = files?.popFirst()
+      if file == nil { files = nil }
+      return file
+    }
+  }
+}
