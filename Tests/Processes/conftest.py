@@ -15,7 +15,7 @@ FAILED_STEP = pytest.StashKey()
 def pytest_addoption(parser):
     add = parser.getgroup("rings").addoption
     add("--mesh-node", metavar="PROGRAM", help="the mesh-node to test; BookinfoDemo lies beside it")
-    add("--minutes", type=float, help="chaos, explain_properties, guard_properties: draw for so long, instead of a fixed list")
+    add("--minutes", type=float, help="chaos, explain_properties, guard_properties: draw for so long, instead of a fixed list; without_quorum: the length of an outage")
     add("--seed", type=int, default=int(time.time()), help="chaos, explain_properties, guard_properties: one seed draws the same again")
     add("--nodes", type=int, help="chaos: the size of the cluster")
     add("--events", metavar="NAME,…", help="chaos_bootstrap: these events of chaos_life.py, in this order")

@@ -59,6 +59,10 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   ) async throws -> IssuedCertificate {
     guard let epoch = await cluster.epoch(of: .certificateAuthority) else {
       let holder = cluster.view.control.roles[.certificateAuthority].holder
+      if holder == cluster.local.name {
+        throw MeshError(
+          .notHolder, "no leader has renewed the lease of \(cluster.local.name) on the certificate-authority role")
+      }
       throw MeshError(
         .notHolder, holder.map { "\($0) holds the certificate-authority role" } ?? "nobody holds the certificate-authority role"
       )

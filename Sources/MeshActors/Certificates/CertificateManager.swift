@@ -5,11 +5,11 @@ import Networking
 import Primitives
 import Transport
 
-/// Keeps this node's certificates and trust bundle: asks the holder of the certificate-authority role for what is missing,
+/// Keeps this node's certificates and trust bundle: asks its `CertificateSource` for what is missing,
 /// renews at half life, and hands changes on. Existing connections keep what they began with.
 public actor CertificateManager {
   private let cluster: ClusterRuntime
-  private let system: SocketActorSystem
+  private let source: CertificateSource
   private let authority: NodeAuthority
   private let directory: String
   private let clock: WallClock
@@ -25,6 +25,8 @@ public actor CertificateManager {
   private var underWay: Set<String> = []
   /// Whether the authority has put its name under this node's certificate since the start.
   private var isSelfIssued: Bool
+  /// Accounts whose certificates this node has signed, until the holder of the role replaces them.
+  private var selfSigned: Set<AccountKey> = []
   private var trust: TrustBundle
   private var schedule: RenewalSchedule
   private var troubles = Troubles()
@@ -43,14 +45,17 @@ public actor CertificateManager {
   /// Why the last attempts to get certificates failed, for `status`; nil when none did or it has only just begun.
   public var trouble: String? { troubles.lasting }
 
+  /// When the first certificate of a workload ends, while nobody can renew it; in seconds since 1970.
+  public var endOfTraffic: Int64? { source.isDry ? workloads.values.compactMap { $0.leaf?.notAfter }.min() : nil }
+
   public init(
     cluster: ClusterRuntime, system: SocketActorSystem, authority: NodeAuthority, directory: String, node: NodeIdentity,
-    trust: TrustBundle, operatorRoots: [Certificate], clock: WallClock, seed: UInt64,
+    trust: TrustBundle, operatorRoots: [Certificate], lifetimes: IssuedLifetimes, clock: WallClock, seed: UInt64,
     changed: @escaping @Sendable (Holdings) async -> Void,
     report: @escaping @Sendable (String) -> Void
   ) {
     self.cluster = cluster
-    self.system = system
+    source = CertificateSource(cluster: cluster, system: system, authority: authority, lifetimes: lifetimes, clock: clock)
     self.authority = authority
     self.directory = directory
     self.node = node
@@ -82,7 +87,10 @@ public actor CertificateManager {
       await keepAuthority()
       await announce(authority.certificate)
       await removeReplacedAuthorities()
+      let wasHolderAway = source.isHolderAway
       await renewDue()
+      // This request finds out when a holder answers again.
+      if wasHolderAway, source.isHolderAway { await once(Self.nodeName) { await self.renewNode() } }
       if !pollsFast { pauses.reset() }
       try? await Task.sleep(for: (pollsFast ? pauses.next() : Self.retries.limit) + cluster.gracePeriod / 8)
       if isAtRest { await news.wait(atMost: CertificateRest.renewalInterval) }
@@ -117,6 +125,7 @@ public actor CertificateManager {
       wanted = accounts
       for key in workloads.keys where accounts[key] == nil {
         workloads[key] = nil
+        selfSigned.remove(key)
         troubles.end("\(key)")
       }
       for key in accounts.keys.sorted() where workloads[key] == nil { load(key) }
@@ -154,6 +163,7 @@ public actor CertificateManager {
       workloads[key] = try WorkloadIdentity(
         directory: directory, trustDomain: authority.trustDomain, aliases: trust.aliases, namespace: key.namespace.string,
         serviceAccount: key.serviceAccount.string, now: clock.seconds)
+      if let repair = workloads[key]?.repair { report(repair) }
       // Without a leader no other certificate can be had, and this node's bundle may be the one that is out of date.
       if cluster.view.raft.leader != nil, workloads[key].map(isOutdated) == true { workloads[key]?.dropCertificate() }
     } catch {
@@ -343,15 +353,15 @@ public actor CertificateManager {
     let now = clock.seconds
     schedule.leavingAuthorities = cluster.view.leavingAuthorities
     // The certificate of the first start was this node's own word; the holder of the role gives it its own.
-    if isSelfIssued { await once(Self.nodeName) { await self.renewNode() } }
+    if isSelfIssued, !source.standsIn { await once(Self.nodeName) { await self.renewNode() } }
     for key in wanted.keys.sorted() where denial(of: key) == nil {
-      guard isDue("\(key)", workloads[key]?.chain ?? [], at: now) || workloads[key].map(isOfFormerDomain) == true else {
-        continue
-      }
+      let isReplaced = workloads[key].map(isOfFormerDomain) == true || selfSigned.contains(key) && !source.isUnanswered
+      guard isReplaced || isDue("\(key)", workloads[key]?.chain ?? [], at: now) else { continue }
       await once("\(key)") { await self.renewWorkload(key) }
     }
     // Last: nodes of earlier versions see it in the node's row, and take it for a sign that all are renewed.
-    if isDue(Self.nodeName, node.chain, at: now) { await once(Self.nodeName) { await self.renewNode() } }
+    guard isDue(Self.nodeName, node.chain, at: now) || node.hasLapsed && source.standsIn else { return }
+    await once(Self.nodeName) { await self.renewNode(byItself: source.standsIn) }
   }
 
   private var authorityEpoch: UInt64 { cluster.view.control.roles[.certificateAuthority].epoch.number }
@@ -369,17 +379,17 @@ public actor CertificateManager {
     underWay.remove(name)
   }
 
-  private func renewNode() async {
+  private func renewNode(byItself: Bool = false) async {
     do {
-      let request = try CertificateSigningRequest.make(key: node.key, identity: node.id).der
-      let chain = try await issued { authority in try await authority.issueNodeCertificate(request: request) }
+      let chain = try await verified(byItself ? source.sign(node) : source.request(for: node))
       try node.renew(chain)
-      isSelfIssued = false
+      isSelfIssued = byItself
       settled(Self.nodeName)
       try await cluster.renewed(node)
       await changed(holdings)
     } catch {
-      complain(Self.nodeName, "renewing the certificate of node \(cluster.local.name): \(error)")
+      let effect = source.standsIn && !byItself ? "; it signs its own certificates meanwhile" : ""
+      complain(Self.nodeName, "renewing the certificate of node \(cluster.local.name): \(error)\(effect)")
     }
   }
 
@@ -388,12 +398,13 @@ public actor CertificateManager {
     guard var identity = workloads[key], let workload = wanted[key] else { return }
     do {
       guard let row = await cluster.signedRow(namespace: workload.namespace, name: workload.name) else { return }
-      let request = try CertificateSigningRequest.make(key: identity.key).der
-      try identity.renew(
-        try await issued { authority in try await authority.issueWorkloadCertificate(request: request, row: row) })
+      let byItself = source.standsIn
+      let chain = try await byItself ? source.sign(identity.key, of: key) : source.request(for: identity.key, shownBy: row)
+      try identity.renew(verified(chain))
       // The account may have been withdrawn meanwhile.
       guard wanted[key] != nil else { return }
       workloads[key] = identity
+      if byItself { selfSigned.insert(key) } else { selfSigned.remove(key) }
       settled("\(key)")
       await changed(holdings)
     } catch {
@@ -403,21 +414,7 @@ public actor CertificateManager {
     }
   }
 
-  /// Asks the holder of the role, and takes only what this node's own trust bundle accepts.
-  private func issued(
-    _ ask: (CertificateAuthorityActor) async throws -> IssuedCertificate
-  ) async throws -> [Certificate] {
-    guard let holder = cluster.view.control.roles[.certificateAuthority].holder else {
-      throw MeshError(.notHolder, "nobody holds the certificate-authority role")
-    }
-    let answer = try await RemoteCall.with(timeout: .seconds(3) + cluster.gracePeriod) {
-      try await ask(CertificateAuthorityActor.on(holder, using: system))
-    }
-    let known = cluster.view.control.roles[.certificateAuthority].epoch
-    guard answer.epoch >= known.number else {
-      throw MeshError(.staleEpoch, "\(holder) issued under epoch \(answer.epoch), but the role is at \(known)")
-    }
-    let chain = try answer.chain.map { try Certificate(der: $0) }
+  private func verified(_ chain: [Certificate]) throws -> [Certificate] {
     _ = try trust.verify(chain: chain, at: clock.seconds, as: .server)
     return chain
   }

@@ -24,6 +24,11 @@ public actor LocalWorkloads {
     /// Of `registration.serviceChecks`.
     var passing: Set<ServiceCheck> = []
     var serviceErrors: [ServiceCheck: String] = [:]
+
+    var checkedAddress: SocketAddress? {
+      let port = registration.healthCheck.port ?? registration.port?.port
+      return port.flatMap { SocketAddress(endpoint: registration.address, port: $0) }
+    }
   }
 
   private let cluster: ClusterRuntime
@@ -317,6 +322,12 @@ public actor LocalWorkloads {
       await became(.unhealthy, key, token, .unhealthy(reason: reason))
     }
     while !Task.isCancelled, await certificates?.problem(of: account) != nil {
+      // Calls within the node need no certificate. They try an unhealthy workload that lacks one, but none that still starts.
+      if let entry = entries[key], entry.health == .starting, entry.registration.notReady == nil,
+        await HealthProbe.probe(entry.registration, at: entry.checkedAddress, on: loop) == .healthy
+      {
+        await became(.unhealthy, key, token, .unhealthy(reason: reason))
+      }
       try? await Task.sleep(for: timing.startingInterval)
     }
   }
@@ -364,7 +375,7 @@ public actor LocalWorkloads {
       guard !Task.isCancelled, let entry = entries[key], entry.token == token else { return }
       let registration = entry.registration
       let check = registration.healthCheck
-      let address = (check.port ?? registration.port?.port).flatMap { SocketAddress(endpoint: registration.address, port: $0) }
+      let address = entry.checkedAddress
       let asked = ContinuousClock.now
       var verdict = await HealthProbe.probe(registration, at: address, on: loop)
       if await grace.excuses(

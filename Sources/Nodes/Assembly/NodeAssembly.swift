@@ -138,10 +138,7 @@ extension NodeParts {
         cluster: cluster, domain: file.domain, isolatesTenants: file.configuration.isolatesTenants, nodePorts: file.nodePorts,
         snapshots: snapshots, wallSeconds: wallSeconds, decided: decided, actorSystem: system),
       CertificateAuthorityActor(
-        cluster: cluster, authority: authority,
-        lifetimes: IssuedLifetimes(node: file.certificates.node, workload: file.certificates.workload),
-        wallSeconds: wallSeconds,
-        actorSystem: system),
+        cluster: cluster, authority: authority, lifetimes: lifetimes, wallSeconds: wallSeconds, actorSystem: system),
       DiscoveryActor(cluster: cluster, actorSystem: system),
       JoinSecretActor(cluster: cluster, files: secretFiles, decided: decided, actorSystem: system),
       RateLimitActor(
@@ -217,6 +214,8 @@ extension NodeParts {
       library: file.wasmtimeLibrary.map { file.resolved($0) }, tell: { [log] in log.note($0) })
   }
 
+  private var lifetimes: IssuedLifetimes { IssuedLifetimes(node: file.certificates.node, workload: file.certificates.workload) }
+
   func identities(
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, provingTo links: LinkNetwork, _ snapshots: SnapshotPublisher,
     seed: UInt64
@@ -224,7 +223,7 @@ extension NodeParts {
     let linksUpdatedAt = Mutex(ContinuousClock.now)
     return CertificateManager(
       cluster: cluster, system: system, authority: authority, directory: "\(directory)/pki", node: identity, trust: trust,
-      operatorRoots: operatorRoots, clock: clock, seed: seed,
+      operatorRoots: operatorRoots, lifetimes: lifetimes, clock: clock, seed: seed,
       changed: { holdings in
         linksUpdatedAt.withLock { updatedAt in
           guard updatedAt <= holdings.takenAt else { return }

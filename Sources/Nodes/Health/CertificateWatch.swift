@@ -23,14 +23,26 @@ actor CertificateWatch: NodeComponent {
   func run() async {
     var said: Set<String> = []
     await Reconciler(node.access).run {
-      let texts = await (problems() + CertificateReports(node.cluster.view, at: node.parts.clock.seconds).problems).map(\.text)
+      let texts = await (ofHeldCertificates() + CertificateReports(node.cluster.view, at: node.parts.clock.seconds).problems)
+        .map(\.text)
       for text in texts where !said.contains(text) { node.log.warning(text) }
       said = Set(texts)
       return .after(Self.logInterval)
     }
   }
 
-  func problems() async -> [Problem] {
+  func problems() async -> [Problem] { await endOfTraffic() + ofHeldCertificates() }
+
+  private func endOfTraffic() async -> [Problem] {
+    guard node.cluster.view.apart == nil, let end = await node.identities.endOfTraffic, end > node.parts.clock.seconds
+    else { return [] }
+    let text =
+      "nobody can renew the certificates of node \(node.cluster.local.name) now, "
+      + "so its calls to and from other hosts stop at \(AdminTime.text(seconds: end))"
+    return [Problem(.certificateExpiring, text, remedy: "see that it reaches a majority of the voters before then")]
+  }
+
+  private func ofHeldCertificates() async -> [Problem] {
     let (revision, now) = (await node.snapshots.serving?.snapshot.revision, node.parts.clock.seconds)
     if let known, known.revision == revision, (0..<Self.memorySeconds).contains(now - known.at) { return known.problems }
     let problems = await node.certificates.compactMap { held in

@@ -39,7 +39,7 @@ extension ProcessTests {
       #expect(shown.status == 0 && shown.output.contains("spiffe://cluster.local/ns/default/sa/bookinfo-details"))
     }
 
-    @Test func aNodeThatIsAloneForLongerThanCertificatesLiveSaysSoAndRecovers() throws {
+    @Test func aNodeThatIsAloneForLongerThanItsAuthorityLivesSaysSoAndRecovers() throws {
       let cluster = try TestCluster(
         settings: #""certificates": { "workloadSeconds": 10, "nodeSeconds": 10, "authoritySeconds": 12 },"#)
       try cluster.initialize()
@@ -59,7 +59,9 @@ extension ProcessTests {
       try eventually("ratings to be told") {
         ratings.output.contains("starting, the certificate of service account default/bookinfo-ratings has not been issued yet")
       }
-      #expect(try cluster.endpoints(of: "ratings", at: "n2").map(\.health) == ["starting"])
+      try eventually("its own node to try ratings") {
+        try cluster.endpoints(of: "ratings", at: "n2").map(\.health) == ["unreachable"]
+      }
 
       for node in ["n1", "n3"] { try cluster.process(node).signal(SIGCONT) }
       try cluster.waitUntilFormed()

@@ -201,10 +201,17 @@ class Life:
                 raise BrokenPromise(f"after the cut {failure}")
 
     def outlast_certificates(self, hosts):
+        """A control node signs for itself, for as long as the CA lasts that the others know."""
+        cluster = self.cluster
+        signing = [host for host in hosts if host in cluster.members and cluster.lifetimes["authoritySeconds"] > YEAR]
+        end = time.monotonic() + LIFETIME
         for host in hosts:
-            wait_until_none(lambda: claim_without_certificates(host))
+            if host not in signing:
+                wait_until_none(lambda: claim_without_certificates(host))
         # They were issued at different times.
-        time.sleep(LIFETIME / 2)
+        time.sleep(max(LIFETIME / 2, end - time.monotonic()))
+        for host in signing:
+            wait_until_none(lambda: not host.get("/v1/status")["ready"] and f"{host.name} is not ready")
 
     def lost_quorum(self):
         away = self.draws.sample(self.cluster.voters(), 2)

@@ -8,5 +8,5 @@ public enum AdminTime {
     return String(decoding: bytes.prefix(19) + [0x5A], as: UTF8.self)
   }
 
-  static func text(seconds: Int64) -> String { text(milliseconds: UInt64(max(0, seconds)) * 1000) }
+  public static func text(seconds: Int64) -> String { text(milliseconds: UInt64(max(0, seconds)) * 1000) }
 }
