@@ -9,7 +9,7 @@ import Transport
 /// holder answers. All nodes trust the CA of a control node already, so that gives it no new right.
 final class CertificateSource: Sendable {
   /// An election and the move of the role are over by then.
-  private static let patience: Duration = .seconds(3)
+  private static let timeout: Duration = .seconds(3)
 
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -37,7 +37,7 @@ final class CertificateSource: Sendable {
   /// Whether nobody can renew this node's certificates now.
   var isDry: Bool { (isHolderAway || !cluster.view.quorum.isReachable) && secondsToStandIn <= 0 }
 
-  var isHolderAway: Bool { unansweredSince.withLock { $0.map { $0.duration(to: .now) >= Self.patience } ?? false } }
+  var isHolderAway: Bool { unansweredSince.withLock { $0.map { $0.duration(to: .now) >= Self.timeout } ?? false } }
 
   /// How long peers accept what this node signs. They know its CA only as the log has it.
   private var secondsToStandIn: Int64 {
@@ -94,7 +94,7 @@ final class CertificateSource: Sendable {
       guard let holder = cluster.view.control.roles[.certificateAuthority].holder else {
         throw MeshError(.notHolder, "nobody holds the certificate-authority role")
       }
-      let answer = try await RemoteCall.with(timeout: Self.patience + cluster.gracePeriod) {
+      let answer = try await RemoteCall.with(timeout: Self.timeout + cluster.gracePeriod) {
         try await call(CertificateAuthorityActor.on(holder, using: system))
       }
       let known = cluster.view.control.roles[.certificateAuthority].epoch

@@ -46,7 +46,7 @@ final class LocalStore {
     try database.execute("SELECT idx, body, crc FROM applied LIMIT 1")
     _ = try rows.saved()
     // A damaged header can make the file read-only.
-    try database.transaction { () throws(StorageError) in }
+    try database.execute("DELETE FROM facts WHERE 0")
   }
 
   func keys() throws(StorageError) -> [String] {
