@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import Membership
+import Networking
 import Primitives
 
 extension ClusterFile {
@@ -22,6 +23,21 @@ extension ClusterFile {
   /// The node that runs on this host.
   public var nodeOfThisHost: Node {
     node(onHostWith: Self.addressesOfThisHost()) { access(dataDirectory(of: $0), F_OK) == 0 }
+  }
+
+  /// Says so if nothing ties `nodeOfThisHost` to this host.
+  public var hostMismatch: String? {
+    let node = nodeOfThisHost
+    let own = Self.addressesOfThisHost()
+    // A container may see only the socket, and a user may be unable to look.
+    let paths: [String] = [dataDirectory(of: node), registrationSocketPath(of: node)]
+    let hasFiles = paths.contains(where: { (path: String) in access(path, F_OK) == 0 || errno == EACCES })
+    guard !hasJoined, !hasFiles, own.isDisjoint(with: node.hosts.all),
+      !node.ipAddresses.contains(where: { $0.isLoopback || (try? Listener.checkAvailable(.ip($0, port: 0))) != nil })
+    else { return nil }
+    let shown = own.filter { IPAddress($0)?.isLoopback == false && !$0.hasPrefix("fe80:") }.sorted().joined(separator: ", ")
+    return "no node of \(path) has an address of this host (\(shown.isEmpty ? "it has only loopback" : shown)). "
+      + "Correct the file, or give --node."
   }
 
   /// IP addresses of this host's interfaces.

@@ -19,7 +19,10 @@ extension ClusterFile {
 
   /// The node that `--node` or `$MESH_NODE` names, else the one of this host.
   func chosenNode(_ arguments: Arguments) throws -> Node {
-    guard let name = arguments.namedNode else { return nodeOfThisHost }
+    guard let name = arguments.namedNode else {
+      if let hostMismatch { throw CommandFailure(hostMismatch) }
+      return nodeOfThisHost
+    }
     guard let node = nodes.first(where: { $0.name.string == name }) else {
       let near = Spelling.nearest(to: name, among: nodes.map(\.name.string)).map { "; did you mean \($0)?" } ?? "."
       throw UsageError("\(path) has no node '\(name)'\(near) It has \(nodes.map(\.name.string).joined(separator: ", ")).")
