@@ -155,6 +155,8 @@ static bool is_stack_overflow(siginfo_t *info, ucontext_t *context) {
 }
 
 static void report(int kind, siginfo_t *info, ucontext_t *context, bool lacks_memory) {
+  // The disk or the log may take no output, and the unwinder may wait for a lock that the crash has left taken.
+  alarm(5);
   bool is_sent = info->si_code <= 0 && info->si_pid != process;
   const char *filter = is_sent ? cl_crash_running_filter() : own_filter ? *own_filter : NULL;
   text cause = {0}, record = {0}, line = {0};
@@ -193,11 +195,8 @@ static void report(int kind, siginfo_t *info, ucontext_t *context, bool lacks_me
   add(&line, cause.bytes);
   line.bytes[line.count++] = '\n';
   (void)!write(log_file, line.bytes, line.count);
-  if (is_sent) return;
-  // The unwinder may wait for a lock that the crash has left taken.
-  alarm(5);
   void *frames[FRAMES_MAX];
-  backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), log_file);
+  if (!is_sent) backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), log_file);
   alarm(0);
 }
 
