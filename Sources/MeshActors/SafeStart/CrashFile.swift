@@ -1,5 +1,6 @@
 import CLinux
 import Cluster
+import Dispatch
 import Glibc
 
 /// The file `crashes`: records of one size, with a place for this process. It has its whole length from the start, so that a full
@@ -10,6 +11,8 @@ final class CrashFile: Sendable {
   /// Of earlier processes, oldest first.
   let deaths: [CrashRecord]
   private let descriptor: Int32
+  /// Records come from the control loop, which must not wait for the disk.
+  private let writer: DispatchQueue = DispatchQueue(label: "crashes")
 
   init(path: String, kills: CrashRecord.KillCount?) throws(FileError) {
     let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
@@ -33,9 +36,11 @@ final class CrashFile: Sendable {
   }
 
   /// What stands for this process, should it be killed now.
-  func setOwn(_ record: CrashRecord?) { _ = write(record.map { [$0] } ?? [], from: deaths.count, count: 1) }
+  func setOwn(_ record: CrashRecord?) {
+    writer.async { [self] in _ = write(record.map { [$0] } ?? [], from: deaths.count, count: 1) }
+  }
 
-  func forgetDeaths() { _ = write([], from: 0, count: deaths.count) }
+  func forgetDeaths() { writer.async { [self] in _ = write([], from: 0, count: deaths.count) } }
 
   private func write(_ records: [CrashRecord], from first: Int, count: Int) -> Bool {
     var bytes = [UInt8](repeating: 0, count: count * Self.recordBytes)

@@ -19,7 +19,8 @@ struct ListenerPlan {
 
   init(
     _ snapshot: MeshSnapshot, host: String, secondHost: String? = nil, meshPort: UInt16, forwards: [WorkloadKey: [PortForward]],
-    captures: [WorkloadKey: WorkloadRegistration.Capture] = [:], hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
+    captures: [WorkloadKey: WorkloadRegistration.Capture] = [:], hostCaptures: [WorkloadKey: HostCaptureSettings] = [:],
+    withheld: Set<GatewayPlace> = []
   ) {
     let hosts = NodeHosts(host, second: secondHost).all
     for host in hosts { add(.meshInbound, meshPort, on: host) }
@@ -28,7 +29,7 @@ struct ListenerPlan {
     if hostCaptures.values.contains(where: { !$0.inboundPorts.isEmpty }) {
       for address in Self.redirectTargets { add(.capturedInbound, HostRules.inboundPort, on: "\(address)") }
     }
-    var places: Set<GatewayPlace> = []
+    var places: Set<GatewayPlace> = withheld
     for place in snapshot.gateways.map(\.place) where places.insert(place).inserted {
       let kind: ProxyListener.Kind =
         place.isUDP ? .udpGateway(port: place.port, bind: place.bind) : .gateway(port: place.port, bind: place.bind)
@@ -42,6 +43,16 @@ struct ListenerPlan {
         add(.sidecar(workload: facts.key, bind: own.bind, port: own.port), own.port, on: own.bind)
       }
     }
+  }
+
+  /// The ports that stay closed because their gateway could call nobody yet. An open one keeps its clients.
+  static func uncertifiedGateways(of snapshot: MeshSnapshot, _ identities: ProxyIdentities, open: [ListenerStatus]) -> Set<
+    GatewayPlace
+  > {
+    let waiting = snapshot.gateways.filter { gateway in
+      identities.workloads[snapshot.workloads[snapshot.localWorkloads[gateway.localWorkload].workload].key] == nil
+    }
+    return Set(waiting.map(\.place)).subtracting(open.lazy.filter { $0.error == nil }.compactMap(\.listener.gatewayPlace))
   }
 
   private mutating func addOutbound(

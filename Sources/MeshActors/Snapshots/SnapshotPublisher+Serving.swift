@@ -25,6 +25,8 @@ extension SnapshotPublisher {
     /// By floating address, the node that holds it.
     public var floatingHolders: [String: String] = [:]
     public var followed: FollowedState?
+    /// Nil while the node has only the certificate that it started with.
+    public var certificates: CertificateManager.Holdings?
     /// How many objects are meant to restrict access and do not.
     public var openGuardCount: Int { openGuards.count }
   }

@@ -293,9 +293,11 @@ public actor SnapshotPublisher {
     contexts.use(snapshot.settings.workloadTLS, ownDomain: domains.current)
     let known: SiteSnapshot = siteSnapshot(domains)
     let identities: ProxyIdentities = contexts.identities(snapshot, foreign: sites.foreignDomains(contexts.foreign, known))
+    let certificates = contexts.holdings
     let plan = ListenerPlan(
       snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
-      forwards: forwards, captures: captures, hostCaptures: hostCaptures)
+      forwards: forwards, captures: captures, hostCaptures: hostCaptures,
+      withheld: ListenerPlan.uncertifiedGateways(of: snapshot, identities, open: served?.listeners ?? []))
     movingAddresses.expect(compiler.movingAddresses)
     var state = ProxyState(
       snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities,
@@ -328,7 +330,8 @@ public actor SnapshotPublisher {
       capturedPorts: hostCaptures.values.flatMap(\.inboundPorts), isHardened: confinedFeed.rules.isHardened,
       trial: trialFeed.served, stoppedUnits: stopped.map(\.unit),
       floatingHolders: endingsFeed.floating.byAddress.mapValues { $0[0].node.string },
-      followed: FollowedState(control, secrets: secrets, endings: state.endings, workloads: registeredKeys))
+      followed: FollowedState(control, secrets: secrets, endings: state.endings, workloads: registeredKeys),
+      certificates: certificates)
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     keyServers.use(compiler.keyServers)
     sites.use(known)

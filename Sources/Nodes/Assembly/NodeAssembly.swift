@@ -75,12 +75,13 @@ extension NodeParts {
     options.recordsCalls = file.callRecord
     switch file.accessLog {
     case "off": break
-    case "stdout": options.accessLog = { NodeLog.standardOutput.append($0) }
+    case "stdout": options.accessLog = { LogOutput.standardOutput.add(calls: $0) }
     default:
-      let access = try NodeLog(node: "", path: file.resolved(file.accessLog))
-      options.accessLog = { access.append($0) }
+      let access = LogOutput(try LogDestination(path: file.resolved(file.accessLog)))
+      options.accessLog = { access.add(calls: $0) }
     }
-    if let audit { options.auditLog = { audit.add(decisions: $0) } }
+    if let audit { options.auditLog = { audit.output.add(calls: $0) } }
+    options.ranOutOfFiles = { [log] in log.error(OpenFiles.shortage) }
     let receivers = ReceiverLog(log)
     options.receiverChanged = { receivers.note($0, isFailing: $1) }
     options.filterLog = { [log] line, isWarning in if isWarning { log.warning(line) } else { log.info(line) } }

@@ -96,14 +96,14 @@ struct NodeParts {
   }
 
   private static func auditLog(_ file: ClusterFile, _ node: ClusterFile.Node, _ clock: WallClock) throws -> AuditLog? {
-    let output: NodeLog
+    let output: LogDestination
     switch file.auditLog {
     case "off": return nil
     case "stdout": output = .standardOutput
     case let path:
       let own = "\(file.dataDirectory(of: node))/\(ClusterFile.auditLogName)"
       let chosen = path.map { file.resolved($0.replacing("{node}", with: node.name.string)) }
-      output = try NodeLog(node: "", path: chosen ?? own)
+      output = try LogDestination(path: chosen ?? own)
     }
     return AuditLog(to: output, node: node.name.string) { clock.milliseconds() }
   }

@@ -70,6 +70,21 @@ public enum NodeProcess {
     file: ClusterFile, node: ClusterFile.Node, options: StartOptions, replacing predecessor: Predecessor?,
     askSuccessor: @escaping AskSuccessor, signals: Int32, pending: @escaping PendingSignals
   ) async throws {
+    do {
+      let hasMoved = try await live(file, node, options, predecessor, askSuccessor, signals, pending)
+      await LogOutput.flushAll()
+      if hasMoved { try NodePlacement.startAgain(options.reloadCommand) }
+    } catch {
+      await LogOutput.flushAll()
+      throw error
+    }
+  }
+
+  /// Returns whether the node has to start again at another address.
+  private static func live(
+    _ file: ClusterFile, _ node: ClusterFile.Node, _ options: StartOptions, _ predecessor: Predecessor?,
+    _ askSuccessor: @escaping AskSuccessor, _ signals: Int32, _ pending: @escaping PendingSignals
+  ) async throws -> Bool {
     Allocator.limitArenas(workers: options.workers)
     let log = try NodeLog(node: node.name.string, path: options.logFile)
     log.takeCrashes()
@@ -99,7 +114,7 @@ public enum NodeProcess {
     log.info("stopped")
     if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
     // After a reload the successor moves.
-    if await moving.value, !DescriptorStore.shared.isFrozen { try NodePlacement.startAgain(options.reloadCommand) }
+    return await moving.value && !DescriptorStore.shared.isFrozen
   }
 
   private static func serve(_ runtime: NodeRuntime, _ askSuccessor: @escaping AskSuccessor, _ pending: @escaping PendingSignals)
@@ -133,6 +148,7 @@ public enum NodeProcess {
       while !Task.isCancelled {
         if pending().contains(where: isEnd) {
           runtime.log.warning("ended at once by a second signal")
+          await LogOutput.flushAll(within: LogLimits.hurriedFlushTime)
           cl_end_process(1)
         }
         try? await Task.sleep(for: .milliseconds(50))

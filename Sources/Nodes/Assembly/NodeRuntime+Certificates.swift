@@ -48,33 +48,32 @@ extension NodeRuntime {
     get async { await certificates(withOtherNodes: false).map(\.span) }
   }
 
-  /// Why certificates, or the clock by which they are judged, keep calls between nodes from working.
-  var certificateFaults: [Problem] {
-    get async {
-      let holdings = await identities.holdings
-      let now = parts.clock.seconds
-      let remedy = "see that the voters have a quorum, and that all hosts follow one time server"
-      var faults: [Problem] = []
-      if holdings.node.hasLapsed || holdings.node.leaf?.isValid(at: now) != true {
-        let text = "the certificate of this node is no longer valid, and the certificate authority has not renewed it yet"
-        faults.append(Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
-      }
-      // A new workload that waits for its first certificate is `starting`, and keeps no other from working.
-      let ofGateways = await gateways.needs.accounts.keys
-      for account in Set(holdings.workloads.filter { $0.value.leaf != nil }.keys).union(ofGateways).sorted() {
-        let leaf = holdings.workloads[account]?.leaf
-        guard let defect = CertificateDefect(of: leaf, at: now) else { continue }
-        let text = "the certificate of service account \(account) \(defect)"
-        faults.append(
-          leaf == nil
-            ? Problem(.starting, text, scope: .local) : Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
-      }
-      let life = holdings.node.leaf.map { $0.notAfter - $0.notBefore } ?? 0
-      if let fault = cluster.view.clockFault(certificateLife: life) {
-        faults.append(Problem(.clockSkew, fault, severity: .notReady, scope: .local))
-      }
-      return faults
+  /// Why the served certificates, or the clock by which they are judged, keep calls between nodes from working.
+  func certificateFaults(in serving: SnapshotPublisher.Serving) async -> [Problem] {
+    let own = serving.certificates?.node ?? parts.identity
+    let workloads = serving.certificates?.workloads ?? [:]
+    let now = parts.clock.seconds
+    let remedy = "see that the voters have a quorum, and that all hosts follow one time server"
+    var faults: [Problem] = []
+    if own.hasLapsed || own.leaf?.isValid(at: now) != true {
+      let text = "the certificate of this node is no longer valid, and the certificate authority has not renewed it yet"
+      faults.append(Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
     }
+    // A new workload that waits for its first certificate is `starting`, and keeps no other from working.
+    let ofGateways = await gateways.needs.accounts.keys
+    for account in Set(workloads.filter { $0.value.leaf != nil }.keys).union(ofGateways).sorted() {
+      let leaf = workloads[account]?.leaf
+      guard let defect = CertificateDefect(of: leaf, at: now) else { continue }
+      let text = "the certificate of service account \(account) \(defect)"
+      faults.append(
+        leaf == nil
+          ? Problem(.starting, text, scope: .local) : Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
+    }
+    let life = own.leaf.map { $0.notAfter - $0.notBefore } ?? 0
+    if let fault = cluster.view.clockFault(certificateLife: life) {
+      faults.append(Problem(.clockSkew, fault, severity: .notReady, scope: .local))
+    }
+    return faults
   }
 
   /// Serves renewed certificate files without a change of the configuration.

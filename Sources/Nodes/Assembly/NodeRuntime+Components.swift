@@ -42,6 +42,7 @@ extension NodeRuntime {
       BackgroundJob { await self.watchTLSFiles() },
       MetricsPush(node: self),
       HostSetupProblems(node: self),
+      LogProblems(audit: parts.audit),
       sites,
       addressController,
       FloatingAddressController(cluster: access, hostAddresses: ClusterFile.addressesOfThisHost) { [cluster] in

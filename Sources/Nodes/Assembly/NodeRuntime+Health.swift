@@ -35,13 +35,15 @@ extension NodeRuntime {
 
   var reasonsNotReady: [String] { get async { await readinessProblems.map(\.text) } }
 
-  /// Apart from the components, since a health check must not wait for them.
+  /// Apart from the components, since a health check must not wait for them, nor for any actor that uses the disk.
   private var readinessProblems: [Problem] {
     get async {
       func starting(_ text: String) -> Problem { Problem(.starting, text, scope: .local) }
       if isStopping { return [Problem(.stopping, "the node is stopping", scope: .local)] }
       if isResuming { return [starting("the node waits for its workloads to register again")] }
       var problems = (snapshots.crashWatch?.reasonsNotReady ?? []).map { Problem(.compilerFailure, $0) }
+      if await proxy.isStalled() { problems.append(Problem(.proxyStalled, "a thread of the proxy stands still")) }
+      if proxy.fileSupply == .exhausted { problems.append(Problem(.outOfFiles, OpenFiles.shortage, severity: .notReady)) }
       guard let serving = await snapshots.serving else { return problems + [starting("the proxy has no snapshot yet")] }
       let view = cluster.view
       if serving.snapshot.revision == 0, view.raft.leader == nil {
@@ -51,9 +53,8 @@ extension NodeRuntime {
       problems += serving.listeners.filter { !$0.listener.isUDP }.compactMap(\.error).map {
         Problem(.portInUse, "a listener could not be opened: \($0)")
       }
-      if let failure = view.failure { problems.append(Problem(.diskFull, failure, severity: .notReady)) }
       if let reason = view.apart { problems.append(Problem(.notAMember, reason)) }
-      return problems + (await certificateFaults)
+      return problems + (await certificateFaults(in: serving))
     }
   }
 }

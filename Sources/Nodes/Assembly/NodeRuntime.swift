@@ -360,7 +360,7 @@ actor NodeRuntime {
   func stopProxy() async {
     await proxy.stop()
     parts.denials.tellLeftOut()
-    await parts.audit?.flush()
+    await wait(atMost: LogLimits.stalledAfter) { parts.audit?.isSettled ?? true }
   }
 
   func closeStorage() async {

@@ -14,7 +14,8 @@ struct ProxyProblems: NodeComponent {
   func problems() async -> [Problem] {
     let filters = await node.proxy.filterProblems().map { Problem(.filterFailure, $0) }
     let receivers = await node.proxy.failingReceivers().map { Problem(.telemetryExport, "\($0) takes no telemetry") }
-    let files = node.proxy.tlsProblems.map { Problem(.tlsFiles, $0) }
+    var files = node.proxy.tlsProblems.map { Problem(.tlsFiles, $0) }
+    if node.proxy.fileSupply == .short { files.append(Problem(.outOfFiles, OpenFiles.shortage)) }
     guard let serving = await node.snapshots.serving else { return filters + receivers + files }
     let ports = serving.unopened.filter { $0.address.hasSuffix("/udp") }.map { Problem(.portInUse, $0.words, severity: .error) }
     let libraries = ResponsePolicyReport.missingLibraries(of: ResponsePolicyReport(serving).policies).map {

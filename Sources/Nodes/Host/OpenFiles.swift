@@ -1,4 +1,3 @@
-import Glibc
 import Proxy
 
 /// Judges whether the limit of open files leaves room for enough clients.
@@ -8,9 +7,11 @@ public enum OpenFiles {
 
   /// A warning about the limit in force; nil when it is high enough.
   public static var warning: String? {
-    var files = rlimit()
-    guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files) == 0 else { return nil }
-    return warning(limit: Int(clamping: files.rlim_cur), connections: OverloadLimits.ofThisProcess().connections)
+    warning(limit: OverloadLimits.filesOfThisProcess, connections: OverloadLimits.ofThisProcess().connections)
+  }
+
+  static var shortage: String {
+    "the node is out of open files, so it refuses connections (its limit is \(OverloadLimits.filesOfThisProcess))"
   }
 
   static func warning(limit: Int, connections: Int) -> String? {

@@ -21,8 +21,7 @@ final class DenialLog: Sendable {
   private func note(_ denied: DeniedAct) {
     switch state.withLock({ $0.take(denied.asker, at: EventLoop.monotonicNow()) }) {
     case .write:
-      guard audit?.trouble == nil else { return audit?.noteDropped() ?? () }
-      audit?.note("denied") { line in
+      audit?.note(refusal: "denied") { line in
         line.add("action", Array(denied.act.utf8.prefix(LogLimits.deniedActBytesMax)))
         line.add("missing_right", denied.right)
         line.add(denied.asker)
@@ -38,8 +37,8 @@ final class DenialLog: Sendable {
   }
 
   func tellLeftOut() {
-    for (asker, count) in state.withLock({ $0.takeLeftOut() }) where audit?.trouble == nil {
-      audit?.note("left-out") { line in
+    for (asker, count) in state.withLock({ $0.takeLeftOut() }) {
+      audit?.note(refusal: "left-out") { line in
         line.add("denied_acts", count)
         if let asker { line.add(asker) }
       }

@@ -1,7 +1,96 @@
+import Dispatch
 import Glibc
+import Synchronization
 
-/// Whether lines of a log may be written to a path: never into a file that is something else.
-enum LogDestination {
+/// The file, pipe or terminal of a log. Opening and writing may block for ever, so a running node leaves both to `LogOutput`.
+final class LogDestination: Sendable {
+  static let standardOutput: LogDestination = LogDestination(name: "standard output", descriptor: STDOUT_FILENO)
+  static let standardError: LogDestination = LogDestination(name: "standard error", descriptor: STDERR_FILENO)
+  /// A proxy thread may be the last to let go of a log, and closing waits for a network file system.
+  private static let closing: DispatchQueue = DispatchQueue(label: "closing logs")
+
+  let name: String
+  private let opening: @Sendable () -> Int32?
+  private let opened: Mutex<Int32?>
+  /// The last line that was written lacks its end.
+  private let isCut: Atomic<Bool> = Atomic(false)
+
+  /// - Parameter opening: is tried before each write until there is a descriptor.
+  init(name: String, descriptor: Int32? = nil, opening: @escaping @Sendable () -> Int32? = { nil }) {
+    self.name = name
+    self.opening = opening
+    opened = Mutex(descriptor)
+  }
+
+  /// Opens the file at once, so that a mistake fails the start. A FIFO may get its reader later.
+  convenience init(path: String) throws(StartFailure) {
+    let descriptor = try Self.open(path, awaitsReader: false)
+    self.init(name: path, descriptor: descriptor) { try? LogDestination.open(path, awaitsReader: true) }
+  }
+
+  deinit {
+    guard let descriptor, descriptor > STDERR_FILENO else { return }
+    Self.closing.async { close(descriptor) }
+  }
+
+  var descriptor: Int32? { opened.withLock { $0 } }
+
+  /// Zero for standard output.
+  var size: Int { descriptor ?? 0 > STDERR_FILENO ? Int(status.st_size) : 0 }
+
+  private var status: stat {
+    var status = stat()
+    fstat(descriptor ?? -1, &status)
+    return status
+  }
+
+  func open() {
+    guard descriptor == nil, let new = opening() else { return }
+    opened.withLock { $0 = new }
+  }
+
+  /// Nil for a FIFO without a reader.
+  static func open(_ path: String, awaitsReader: Bool) throws(StartFailure) -> Int32? {
+    if let other = other(at: path) { throw StartFailure("cannot write the log \(path): \(other) is there; name another file") }
+    let flags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY
+    let descriptor = Glibc.open(path, awaitsReader ? flags : flags | O_NONBLOCK, 0o640)
+    if descriptor >= 0 { return descriptor }
+    guard errno == ENXIO, !awaitsReader else {
+      throw StartFailure("cannot write the log \(path): \(String(cString: strerror(errno)))")
+    }
+    return nil
+  }
+
+  /// Returns how many of the bytes were written.
+  func write(_ lines: [UInt8], moved: () -> Void) -> Int {
+    guard let descriptor else { return 0 }
+    // A line that was cut off must not swallow the next one.
+    if isCut.load(ordering: .relaxed), Self.write([0x0A], to: descriptor) == nil { return 0 }
+    let isWhole = lines.count <= Int(PIPE_BUF) || status.st_mode & S_IFMT == S_IFREG
+    var end = 0
+    while end < lines.count, let count = Self.write(isWhole ? lines[end...] : Self.piece(of: lines[end...]), to: descriptor) {
+      end += count
+      moved()
+    }
+    isCut.store(end > 0 && end < lines.count && lines[end - 1] != 0x0A, ordering: .relaxed)
+    return end
+  }
+
+  /// The first lines, as many as a pipe keeps apart from those of other writers (pipe(7)).
+  private static func piece(of lines: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+    (lines.prefix(Int(PIPE_BUF)).lastIndex(of: 0x0A) ?? lines.firstIndex(of: 0x0A)).map { lines[...$0] } ?? lines
+  }
+
+  private static func write(_ bytes: ArraySlice<UInt8>, to descriptor: Int32) -> Int? {
+    while true {
+      let count = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+      if count > 0 { return count }
+      guard count < 0, errno == EINTR || errno == EAGAIN else { return nil }
+      var writable = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+      poll(&writable, 1, -1)
+    }
+  }
+
   /// Describes the file at the path if it is not a log; nil for a log, or no file.
   static func other(at path: String) -> String? {
     var status = stat()
@@ -15,7 +104,7 @@ enum LogDestination {
     default: return "a device"
     }
     var start = [UInt8](repeating: 0, count: 512)
-    let file = open(path, O_RDONLY | O_CLOEXEC)
+    let file = Glibc.open(path, O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return nil }
     defer { close(file) }
     let count = read(file, &start, start.count)

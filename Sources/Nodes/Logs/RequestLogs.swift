@@ -6,14 +6,14 @@ import Telemetry
 
 /// The files that objects have requests logged to, each opened once.
 final class RequestLogs: Sendable {
-  /// A file is closed with its last sink, so that an author who keeps changing its name uses up no descriptors.
+  /// A file is closed after its last sink, so that an author who keeps changing its name uses up no descriptors.
   private struct File: Sendable {
-    weak var log: NodeLog?
+    weak var log: LogOutput?
   }
 
   private let open = Mutex<[String: File]>([:])
   private let filesMax: Int
-  /// Errors that are logged already: each new state asks for the failed logs again.
+  /// Errors that are logged already: a failed log is tried again and again.
   private let told = Mutex<Set<String>>([])
   private let directory: String
   private let links: AccessLogLinks
@@ -44,8 +44,8 @@ final class RequestLogs: Sendable {
   func sink(_ path: String) -> (@Sendable ([UInt8]) -> Void)? {
     switch path {
     case "": return nil
-    case "/dev/stdout": return { NodeLog.standardOutput.append($0) }
-    case "/dev/stderr": return { [log] in log.append($0) }
+    case "/dev/stdout": return { LogOutput.standardOutput.add(calls: $0) }
+    case "/dev/stderr": return { [output = log.output] in output.add(calls: $0) }
     default: break
     }
     let name = path.split(separator: "/").last.map {
@@ -56,23 +56,29 @@ final class RequestLogs: Sendable {
       return nil
     }
     return open.withLock { known in
-      if let found = known[name]?.log { return { found.append($0) } }
+      if let found = known[name]?.log { return { found.add(calls: $0) } }
       known = known.filter { $0.value.log != nil }
       guard known.count < filesMax else {
         warn("access logs beyond the first \(filesMax)")
         return nil
       }
-      do {
-        try createDirectories(directory)
-        let opened = try NodeLog(node: "", path: "\(directory)/\(name)")
-        known[name] = File(log: opened)
-        log.info("requests are logged to \(directory)/\(name)")
-        if let problem = links.link(name) { log.warning(problem) }
-        return { opened.append($0) }
-      } catch {
-        warn("\(error)")
-        return nil
-      }
+      let made = LogOutput(LogDestination(name: "\(directory)/\(name)") { self.openFile(name) })
+      known[name] = File(log: made)
+      return { made.add(calls: $0) }
+    }
+  }
+
+  /// On the log's own thread, so that no revision waits for the disk.
+  private func openFile(_ name: String) -> Int32? {
+    do {
+      try createDirectories(directory)
+      let descriptor = try LogDestination.open("\(directory)/\(name)", awaitsReader: true)
+      log.info("requests are logged to \(directory)/\(name)")
+      if let problem = links.link(name) { log.warning(problem) }
+      return descriptor
+    } catch {
+      warn("\(error)")
+      return nil
     }
   }
 

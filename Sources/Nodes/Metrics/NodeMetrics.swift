@@ -18,9 +18,10 @@ struct NodeMetrics {
 
   func families() async -> [MetricFamily] {
     let statistics = await node.proxy.statistics()
-    var families = own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports)
+    var families = own() + proxy(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports)
     families += await [problems(), node.ownTraffic.refusalMetric(), udpPorts()] + gossip(node.cluster.gossipRefusals)
     for component in node.components { families += await component.metrics() }
+    guard statistics.isKnown else { return families }
     let replaced = node.snapshots.replaced.counters
     return families + (replaced.isEmpty ? statistics.metrics : MetricFamily.merged([statistics.metrics, replaced]))
   }
@@ -36,7 +37,7 @@ struct NodeMetrics {
   }
 
   /// Numbers of the node itself, beside Istio's of its traffic.
-  private func own(_ statistics: ProxyStatistics) -> [MetricFamily] {
+  private func own() -> [MetricFamily] {
     let view = node.cluster.view
     let alive = view.members.filter { $0.state == .alive }.count
     return [
@@ -57,6 +58,21 @@ struct NodeMetrics {
       .gauge(
         "mesh_configuration_revision", "Configuration revision known to this node.", [],
         [([], Double(view.control.revision.number))]),
+      counter("mesh_log_lines_dropped_total", "Lines that any log of the node could not take.", LogOutput.droppedLines),
+      counter("mesh_audit_lines_total", "Lines written into the audit log.", node.parts.audit?.output.counts.written ?? 0),
+      counter(
+        "mesh_audit_lines_dropped_total", "Lines that the audit log could not take.",
+        node.parts.audit?.output.counts.dropped ?? 0),
+      MetricFamily(
+        name: "mesh_acts_denied_total", help: "Acts refused for lack of a right.", kind: .counter, labelNames: ["asker"],
+        series: node.parts.denials.counts.map { MetricSeries(labelValues: [$0.asker], value: .number(Double($0.count))) }),
+    ]
+  }
+
+  private func proxy(_ statistics: ProxyStatistics) -> [MetricFamily] {
+    // Zeros would look like a restart.
+    guard statistics.isKnown else { return [] }
+    return [
       .gauge(
         "mesh_proxy_connections", "Client connections open now.", ["worker"],
         statistics.connectionsByWorker.enumerated().map { (["\($0.offset)"], Double($0.element)) }),
@@ -82,20 +98,12 @@ struct NodeMetrics {
         "mesh_proxy_upstream_handshakes_resumed_total",
         "TLS handshakes with servers and other nodes that continued an earlier session.",
         statistics.counters.upstreamHandshakesResumed),
-      counter("mesh_audit_lines_total", "Lines written into the audit log.", node.parts.audit?.counts.written ?? 0),
-      counter(
-        "mesh_audit_lines_dropped_total", "Lines that the audit log could not take.", node.parts.audit?.counts.dropped ?? 0),
-      MetricFamily(
-        name: "mesh_acts_denied_total", help: "Acts refused for lack of a right.", kind: .counter, labelNames: ["asker"],
-        series: node.parts.denials.counts.map { MetricSeries(labelValues: [$0.asker], value: .number(Double($0.count))) }),
     ]
   }
 
   private func host(isReady: Bool) -> [MetricFamily] {
-    let free = (try? DiskSpace(at: node.parts.directory)).map { [([String](), Double($0.availableBytes))] } ?? []
-    return [
+    [
       .gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
-      .gauge("mesh_disk_available_bytes", "Bytes that the data directory can still take.", [], free),
       .gauge(
         "mesh_storage_failed", "1 while the node cannot write its Raft log.", [],
         [([], node.cluster.view.failure == nil ? 0 : 1)]),

@@ -62,7 +62,9 @@ actor ReplacedProcess {
   }
 
   private func report(isLast: Bool) async -> ReplacedReport {
-    let (calls, metrics) = (await node.ownTraffic.takeCalls(), await node.proxy.statistics().metrics)
+    let calls = await node.ownTraffic.takeCalls()
+    let statistics = await node.proxy.statistics()
+    let metrics = statistics.isKnown ? statistics.metrics : counted
     let counters = CounterGrowth.all(from: exchange(&counted, with: metrics), to: metrics)
     let (served, now) = (await node.snapshots.servedRevision, EventLoop.monotonicNow())
     var status = ReplacedStatus(

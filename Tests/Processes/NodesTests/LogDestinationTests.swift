@@ -11,7 +11,7 @@ import Testing
 @Suite struct LogDestinationTests {
   private func logsInto(_ path: String) -> String {
     do {
-      try NodeLog(node: "", path: path).append(Array("line\n".utf8))
+      _ = try LogDestination(path: path).write(Array("line\n".utf8), moved: {})
       return text(of: path)
     } catch {
       return error.description
@@ -41,7 +41,7 @@ import Testing
     let logs = RequestLogs(in: directory, try NodeLog(node: "", path: "/dev/null"))
     for name in ["raft.db", "node.json", "admin.sock", "mesh-audit.log", "kubernetes-api", "modules", "access.log"] {
       logs.options(for: AccessLog(file: "/x/\(name)", format: .text), over: ProxyOptions()).accessLog?(Array("line\n".utf8))
-      #expect(text(of: "\(directory)/access-logs/\(name)") == "line\n")
+      try eventually("the line in \(name)") { text(of: "\(directory)/access-logs/\(name)") == "line\n" }
       unlink("\(directory)/access-logs/\(name)")
     }
     #expect(logs.sink("/x/..") == nil)
@@ -54,9 +54,14 @@ import Testing
     let kept = ["cluster.json": "{}", "n1.log": "the node's own\n", "key.txt": "-----BEGIN PRIVATE KEY-----\n"]
     for (name, contents) in kept { try write(contents, to: "\(directory)/\(name)") }
     try write("earlier\n", to: "\(directory)/edge.log")
-    for _ in 1...2 {
+    for round in 1...2 {
       let logs = RequestLogs(in: directory, try NodeLog(node: "", path: "/dev/null"), reserved: ["a/cluster.json", "n1.log"])
-      for name in kept.keys + ["edge.log", "new.json"] { logs.sink("/var/log/\(name)")?(Array("line\n".utf8)) }
+      for name in kept.keys + ["edge.log", "new.json"] {
+        logs.sink("/var/log/\(name)")?(Array("line\n".utf8))
+        try eventually("the line in \(name)") {
+          text(of: "\(directory)/access-logs/\(name)") == String(repeating: "line\n", count: round)
+        }
+      }
     }
     let expected = ["edge.log": "line\nline\n", "new.json": "line\nline\n", "edge.log.old": "earlier\n"]
     for (name, contents) in kept.merging(expected, uniquingKeysWith: { $1 }) {
@@ -73,6 +78,7 @@ import Testing
     func opens(_ path: String) -> Bool { logs.sink(path) != nil }
     func opened(besides path: String) -> [Bool] { withExtendedLifetime(logs.sink(path)) { [opens("/x/a"), opens("/x/b")] } }
     #expect(opened(besides: "/x/a") == [true, false])
+    try eventually("the first to be closed") { opens("/x/b") }
     #expect(opened(besides: "/x/b") == [false, true])
     for name in ["a", "b"] { unlink("\(directory)/access-logs/\(name)") }
     rmdir("\(directory)/access-logs")

@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -72,12 +73,15 @@ class Server(socketserver.ThreadingTCPServer):
                 client.shutdown(socket.SHUT_RDWR)
 
 
-@functools.cache
-def clock_library() -> str:
-    path = f"{tempfile.gettempdir()}/mesh-shifted-clock-{os.getpid()}.so"
-    source = pathlib.Path(__file__).parents[1] / "apps/shifted_clock.c"
+def build_library(name: str, path: str) -> str:
+    source = pathlib.Path(__file__).parents[1] / "apps" / name
     subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-O2", "-o", path, source], check=True)
     return path
+
+
+@functools.cache
+def clock_library() -> str:
+    return build_library("shifted_clock.c", f"{tempfile.gettempdir()}/mesh-shifted-clock-{os.getpid()}.so")
 
 
 class FaultLab(Mesh):
@@ -136,6 +140,28 @@ class FaultLab(Mesh):
             return sum(one["health"] == "healthy" for service in self.json("services") if service["name"] == name for one in service["endpoints"])
 
         eventually(lambda: healthy() >= endpoints, f"{name} is healthy", 120)
+
+    # The host of n1
+
+    def stallable(self) -> list[str]:
+        """What stands before a command on which `stalled` has an effect."""
+        library = build_library("stalls.c", f"{self.directory}/stalls.so")
+        return ["env", f"LD_PRELOAD={library}", f"STALLED={self.directory}/stalled"]
+
+    @contextlib.contextmanager
+    def stalled(self, name: str) -> Iterator[None]:
+        """Event loops and files with this in their name stand still."""
+        os.symlink(name, f"{self.directory}/stalled")
+        yield
+        os.remove(f"{self.directory}/stalled")
+
+    def open_files(self) -> int:
+        return len(os.listdir(f"/proc/{self.processes['n1'].pid}/fd"))
+
+    def limit_files(self, count: int) -> int:
+        """Returns the limit before."""
+        pid = self.processes["n1"].pid
+        return resource.prlimit(pid, resource.RLIMIT_NOFILE, (count, resource.prlimit(pid, resource.RLIMIT_NOFILE)[1]))[0]
 
     # Clocks
 

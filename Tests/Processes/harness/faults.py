@@ -513,7 +513,7 @@ def udp_port_is_taken(lab: FaultLab) -> Steps:
         yield
 
 
-@fault("disk_full", "disk .*is full", "free space", is_open=False)
+@fault("disk_full", "disk .*is nearly full", "free space", is_open=False)
 def disk_is_full(lab: FaultLab) -> Steps:
     os.makedirs(data := f"{lab.directory}/.mesh/n1", 0o700)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=48m,mode=700", "tmpfs", data], check=True)
@@ -528,6 +528,31 @@ def audit_log_is_full(lab: FaultLab) -> Steps:
     os.truncate(path := f"{lab.directory}/.mesh/n1/mesh-audit.log", 1 << 30)
     yield
     os.truncate(path, 0)
+
+
+@fault("log_output", "requests takes no output", "its reader", is_open=False)
+def access_log_has_no_reader(lab: FaultLab) -> Steps:
+    os.mkfifo(path := f"{lab.directory}/requests")
+    lab.configure(accessLog=path)
+    lab.open()
+    yield
+    lab.spawn("reader", ["cat", path])
+
+
+@fault("proxy_stalled", "a thread of the proxy stands still", "kill the node", is_open=False)
+def proxy_thread_stands_still(lab: FaultLab) -> Steps:
+    lab.prefixes["n1"] = lab.stallable()
+    lab.start()
+    lab.apply(GATEWAY)
+    with lab.stalled("mesh-worker-0"):
+        yield
+
+
+@fault("out_of_files", "out of open files", "raise the limit")
+def limit_of_open_files_is_lowered(lab: FaultLab) -> Steps:
+    before = lab.limit_files(lab.open_files() + 4)
+    yield
+    lab.limit_files(before)
 
 
 @fault("host_setup", "only 1024 files may be open", "LimitNOFILE", is_open=False)

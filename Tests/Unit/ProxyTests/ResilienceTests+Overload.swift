@@ -73,6 +73,14 @@ import Testing
     #expect(2 * limits.connections + OverloadLimits.ownDescriptors <= files)
   }
 
+  @Test func `the limits follow a new limit of open files, except for those that were chosen`() {
+    var limits = OverloadLimits(memoryBytes: 1 << 30, files: 65_536)
+    #expect(limits.following(files: 256) == OverloadLimits(memoryBytes: 1 << 30, files: 256))
+    limits.connections = 100
+    let lowered = limits.following(files: 256)
+    #expect(lowered.connections == 100 && lowered.descriptors == 192 && lowered.upstreamDescriptors == 224)
+  }
+
   @Test func `idle upstream connections are bounded by what the node can hold, not by a number for each endpoint`() {
     func kept(files: Int, workers: Int) -> Int {
       OverloadLimits(memoryBytes: 1 << 30, files: files).idleUpstreams(workers: workers)

@@ -188,7 +188,7 @@ import Testing
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
         "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials", "Inspection",
-        "Sites", "Problems", "Controllers",
+        "Sites", "Problems", "Controllers", "Dispatch",
       ]
     ),
     (

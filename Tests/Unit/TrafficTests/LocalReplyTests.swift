@@ -55,7 +55,8 @@ func `each cause has its status, body, flag and details`(
 
 @Test func `details never hold blanks or quotes, whatever a peer said`() {
   let errors: [ProxyError] = [
-    .connectFailed(.tls("bad \"certificate\"\n\u{7}é")), .accessDenied(policy: "ns/a b"), .malformedRequest(token: "x\r\ny"),
+    .connectFailed(.tls(.other, "bad \"certificate\"\n\u{7}é")), .accessDenied(policy: "ns/a b"),
+    .malformedRequest(token: "x\r\ny"),
   ]
   for error in errors {
     #expect(LocalReply(error).details.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && $0 != 0x22 })

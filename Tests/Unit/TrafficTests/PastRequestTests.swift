@@ -80,7 +80,13 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     Failure(.circuitOpen, ["circuit breaker of reviews"], seen(status: 503, flags: "UO")),
     Failure(
       .tlsMismatch, ["it does not speak TLS there", "tls.mode"],
-      seen(status: 503, flags: "UF", details: "x") { $0.transportFailure = "TLS_error:_wrong_version_number" }),
+      seen(status: 503, flags: "UF", details: "x") { $0.tlsFault = .notTLS }),
+    Failure(
+      .tlsMismatch, ["had no certificate yet", "mesh-node status"],
+      seen(status: 503, flags: "UF", details: "x") { $0.tlsFault = .noOwnCertificate }),
+    Failure(
+      .tlsMismatch, ["they did not agree", "no certificate yet"],
+      seen(status: 503, flags: "UF", details: "x") { $0.transportFailure = "TLS_error:_no_certificate_yet" }),
     Failure(.rateLimit, ["rate limit"], seen(status: 429, flags: "RL", details: "local_rate_limited")),
     Failure(.slowUpstream, ["reviews-v1 took 3.0 s"], seen(took: 3_000_000) { $0.interest = .slow }),
     Failure(.clientGone, ["gave up after 100 ms"], seen(status: 0, flags: "DC", details: "downstream_remote_disconnect")),

@@ -60,6 +60,16 @@ extension Problem.Code {
       Entry(
         .warning, "The host lacks something: open files, a library, or access to a directory.",
         advice: "Follow the message, and restart the node after raising a limit.")
+    case .outOfFiles:
+      Entry(
+        .error, "The node refuses connections for lack of file descriptors. It is not ready while none is left for a client.",
+        advice: "Raise `LimitNOFILE` in the unit. A running node follows `prlimit --pid PID --nofile=N`.",
+        remedy: "raise the limit: LimitNOFILE in the unit of systemd, or prlimit for the running node")
+    case .proxyStalled:
+      Entry(
+        .notReady, "A proxy thread has not answered for 4 s.",
+        advice: "Look for a hung disk or a lack of CPU. If it lasts, kill the node and start it again.",
+        remedy: "if it lasts, kill the node and start it again")
     case .portInUse:
       Entry(
         .notReady, "A listener cannot be opened.",
@@ -175,6 +185,11 @@ extension Problem.Code {
       Entry(
         .warning, "The audit log is full or cannot be written.", advice: "Rotate the file, or free its disk.",
         remedy: "rotate the file, or free its disk")
+    case .logOutput:
+      Entry(
+        .warning, "The node's log or an access log takes no output, or loses lines. Traffic goes on.",
+        advice: "Look at the terminal, the reading program or the disk that the message names.",
+        remedy: "look at its terminal, its reader or its disk")
     case .noEndpoint:
       Entry(
         .error, "A service has no healthy endpoint.",

@@ -125,6 +125,10 @@ public enum ProxyLimits {
   /// amount and nothing to requests.
   static let mirrorsMax = 1024
   static let mirrorBytesMax = 16 << 20
+  /// A worker that leaves a question open for so many looks stands still: 4 s, far more than a turn takes. Looks are counted in place
+  /// of time, so that a process which was paused as a whole does not count.
+  static let stallLooks: Int = 8
+  static let stallLookInterval: Duration = .milliseconds(500)
   /// How long a mirrored copy may take.
   static let mirrorTime: Duration = .seconds(15)
   /// Calls under way on one worker to services that decide about requests: as many as a burst of clients needs when such a service
@@ -255,6 +259,8 @@ public struct ProxyOptions: Sendable {
   public var receiverChanged: (@Sendable (_ receiver: String, _ isFailing: Bool) -> Void)?
   /// Takes the log lines of plug-ins and scripts, on worker threads.
   public var filterLog: (@Sendable (_ line: String, _ isWarning: Bool) -> Void)?
+  /// Called on a worker when a shortage of file descriptors begins.
+  public var ranOutOfFiles: (@Sendable () -> Void)?
   /// Keeps a record of who called what, from which policies are made.
   public var recordsCalls = true
   /// Whether endpoints that are Unix sockets of this very process are refused: a client of those acts as the owner of the node.

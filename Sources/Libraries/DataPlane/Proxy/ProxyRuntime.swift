@@ -20,6 +20,8 @@ public final class ProxyRuntime: Sendable {
   public let foreignPorts = ForeignPorts()
   public let unreachedNodes: UnreachedNodes = UnreachedNodes()
   private let filterStores = FilterStores()
+  /// Questions that were given up, and that some worker has still not answered.
+  private let overdueQuestions: Atomic<Int> = Atomic(0)
   private let book = Mutex(Book())
   /// In Unix time.
   private let startedMilliseconds = wallClockMilliseconds()
@@ -60,7 +62,7 @@ public final class ProxyRuntime: Sendable {
       try loop.start()
       loop.post {
         bound.value.install(first)
-        if index == 0 { bound.value.shedder.watchMemory() }
+        if index == 0 { bound.value.shedder.watchHost() }
       }
       workers.append(bound)
     }
@@ -84,10 +86,10 @@ public final class ProxyRuntime: Sendable {
     }
     let wanted = Set(state.listeners)
     let gone = known.keys.filter { !wanted.contains($0) }
-    overload.use(state.options.overload)
     resolver.refresh(every: state.snapshot.settings.dnsRefreshRate)
     // The snapshot first: a new listener never meets a state that does not know it.
     await onEachWorker { worker in
+      if worker.index == 0 { worker.overload.use(serving.options.overload) }
       worker.install(serving)
       for listener in gone { worker.close(listener) }
     }
@@ -226,11 +228,11 @@ public final class ProxyRuntime: Sendable {
 
   /// A sentence for each plug-in or script that has failed on some worker.
   public func filterProblems() async -> [String] {
-    Set(await collect { $0.filters.instances.values.compactMap(\.problem) }.joined()).sorted()
+    Set(await observe { $0.filters.instances.values.compactMap(\.problem) }.joined()).sorted()
   }
 
   /// The receivers of spans and log records that are in use and take nothing, as `host:port`.
-  public func failingReceivers() async -> [String] { Set(await collect { $0.exports.failingReceivers }.joined()).sorted() }
+  public func failingReceivers() async -> [String] { Set(await observe { $0.exports.failingReceivers }.joined()).sorted() }
 
   // MARK: Names outside the mesh
 
@@ -266,7 +268,7 @@ public final class ProxyRuntime: Sendable {
 
   /// The services that leave several of this node's requests without a response, as `namespace/name`.
   public func unansweringServices() async -> [String] {
-    UnansweredRequests.frequent(await collect { UnansweredRequests.services(of: $0) }.joined())
+    UnansweredRequests.frequent(await observe { UnansweredRequests.services(of: $0) }.joined())
   }
 
   /// The requests that have been without a response for 10 to 20 s.
@@ -290,12 +292,12 @@ public final class ProxyRuntime: Sendable {
   }
 
   /// Makes the workers count in exponential buckets, too, which costs each request a little.
-  public func countNativeBuckets() async { await onEachWorker { $0.telemetry.countNativeBuckets() } }
+  public func countNativeBuckets() async { _ = await observe { $0.telemetry.countNativeBuckets() } }
 
   /// Counts since the start. Workers hand out copies that share their storage, and go on at once.
   public func statistics() async -> ProxyStatistics {
-    let exports = await collect { $0.exports.statuses }
-    let parts = await collect { worker in
+    let exports = await observe { $0.exports.statuses }
+    let parts = await observe { worker in
       let underWay = worker.clientConnections.reduce(0) { $0 + $1.requestsUnderWay }
       return (
         counters: worker.counters, connections: worker.openConnections, underWay: underWay,
@@ -319,7 +321,7 @@ public final class ProxyRuntime: Sendable {
   }
 
   /// Each worker's counts of UDP, error pages, compression and logins, without the cost of all `statistics`.
-  public func featureMetrics() async -> [[MetricFamily]] { await collect { Self.featureMetrics(of: $0) } }
+  public func featureMetrics() async -> [[MetricFamily]] { await observe { Self.featureMetrics(of: $0) } }
 
   private static func featureMetrics(of worker: Worker) -> [MetricFamily] {
     UDPTally.metrics(of: worker.udpIfUsed?.allTallies ?? []) + worker.responseCounts.metrics + (worker.logins?.metrics ?? [])
@@ -339,10 +341,10 @@ public final class ProxyRuntime: Sendable {
   public func continueRecord(of earlier: CallReport) { book.withLock { $0.earlierCalls = earlier } }
 
   /// The calls that each worker has refused since the last time.
-  public func takeRefusals() async -> [RefusalCounts] { await collect { exchange(&$0.refusalCounts, with: RefusalCounts()) } }
+  public func takeRefusals() async -> [RefusalCounts] { await observe { exchange(&$0.refusalCounts, with: RefusalCounts()) } }
 
   /// Istio's standard metrics of each worker.
-  public func metricsReadings() async -> [MetricsReading] { await collect { $0.telemetry.metrics.reading } }
+  public func metricsReadings() async -> [MetricsReading] { await observe { $0.telemetry.metrics.reading } }
 
   /// What the workers serve.
   public var snapshot: MeshSnapshot? { book.withLock { $0.serving?.snapshot } }
@@ -360,7 +362,7 @@ public final class ProxyRuntime: Sendable {
 
   /// Requests that have ended, as far as they are kept.
   public func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
-    PastRequestReport(await collect { $0.kept.latest(question) }, limit: question.limit)
+    PastRequestReport(await observe { $0.kept.latest(question) }, limit: question.limit)
   }
 
   /// Requests that have passed since the last look.
@@ -380,16 +382,39 @@ public final class ProxyRuntime: Sendable {
 
   // MARK: Workers
 
+  /// Whether a worker stands still, whatever the cause. Each has to answer for itself.
+  public func isStalled() async -> Bool { await observe { _ in true }.isEmpty }
+
+  public var fileSupply: FileSupply { overload.files.supply(at: EventLoop.monotonicNow()) }
+
   private func onEachWorker(_ body: @escaping @Sendable (Worker) -> Void) async {
     _ = await collect { body($0) }
   }
 
   /// The answers of all workers, asked at the same time.
   private func collect<Result: Sendable>(_ body: @escaping @Sendable (Worker) -> Result) async -> [Result] {
-    await withCheckedContinuation { continuation in
+    await withCheckedContinuation { ask(body, into: WorkerAnswers(of: workers.count, for: $0)) }
+  }
+
+  /// As `collect`, but empty while a worker stands still: `status`, `top` and the metrics have to answer then.
+  private func observe<Result: Sendable>(_ body: @escaping @Sendable (Worker) -> Result) async -> [Result] {
+    guard overdueQuestions.load(ordering: .relaxed) == 0 else { return [] }
+    return await withCheckedContinuation { continuation in
       let answers = WorkerAnswers(of: workers.count, for: continuation)
-      for (index, worker) in workers.enumerated() {
-        worker.loop.post { answers.add(body(worker.value), of: index) }
+      ask(body, into: answers)
+      Task {
+        for _ in 0..<ProxyLimits.stallLooks where answers.isAwaited {
+          try? await Task.sleep(for: ProxyLimits.stallLookInterval)
+        }
+        answers.giveUp { overdueQuestions.add(1, ordering: .relaxed) }
+      }
+    }
+  }
+
+  private func ask<Result: Sendable>(_ body: @escaping @Sendable (Worker) -> Result, into answers: WorkerAnswers<Result>) {
+    for (index, worker) in workers.enumerated() {
+      worker.loop.post {
+        if answers.add(body(worker.value), of: index) { self.overdueQuestions.subtract(1, ordering: .relaxed) }
       }
     }
   }
@@ -400,50 +425,5 @@ public final class ProxyRuntime: Sendable {
     await withCheckedContinuation { continuation in
       worker.loop.post { continuation.resume(returning: body(worker.value)) }
     }
-  }
-}
-
-/// Answers of all workers, handed on with the last of them.
-private final class WorkerAnswers<Answer: Sendable>: Sendable {
-  private let answers: Mutex<[Answer?]>
-  private let continuation: CheckedContinuation<[Answer], Never>
-
-  /// There is at least one worker.
-  init(of count: Int, for continuation: CheckedContinuation<[Answer], Never>) {
-    answers = Mutex(Array(repeating: nil, count: count))
-    self.continuation = continuation
-  }
-
-  func add(_ answer: Answer, of worker: Int) {
-    let all = answers.withLock { answers -> [Answer]? in
-      answers[worker] = answer
-      let known = answers.compactMap { $0 }
-      return known.count == answers.count ? known : nil
-    }
-    if let all { continuation.resume(returning: all) }
-  }
-}
-
-/// The data plane's counters.
-public struct ProxyStatistics: Sendable {
-  public var counters = ProxyCounters()
-  /// Client connections open now.
-  public var openConnections: Int { connectionsByWorker.reduce(0, +) }
-  public var connectionsByWorker: [Int] = []
-  /// Requests of clients that have begun and are not answered whole.
-  public var requestsUnderWay = 0
-  /// What receivers of spans and log records were sent.
-  public var exports: [ExportStatus] = []
-  /// By worker.
-  public var readings: [MetricsReading] = []
-  fileprivate var dryRuns: [DryRunMetrics] = []
-  fileprivate var rateLimits: [[MetricFamily]] = []
-  fileprivate var features: [[MetricFamily]] = []
-  fileprivate var filters: [MetricFamily] = []
-
-  /// Istio's standard metrics with the sums of all workers, made anew with each call, which takes milliseconds.
-  public var metrics: [MetricFamily] {
-    MetricsReading.families(readings) + MetricFamily.merged(dryRuns.map(\.snapshot))
-      + MetricFamily.merged(rateLimits) + MetricFamily.merged(features) + filters
   }
 }

@@ -38,7 +38,9 @@ public enum ProxyError: Hashable, Sendable {
 
   public enum ConnectFailure: Hashable, Sendable {
     case refused, timedOut, unreachable
-    case tls(String)
+    case tls(TLSFault, String)
+    /// This node has no descriptor for the connection, so the endpoint is not to blame.
+    case outOfFiles
     case dns
     /// The endpoint leads to the node's host, and its object lacks the right with this key of the cluster file.
     case notGranted(String)
@@ -84,6 +86,7 @@ public struct LocalReply: Hashable, Sendable {
     case .perTryTimeout:
       self.init(
         status: 504, body: "upstream request timeout", flags: .upstreamRequestTimeout, details: "upstream_per_try_timeout")
+    case .connectFailed(.outOfFiles): self = reset(Self.text(.outOfFiles), .overloadManager)
     case .connectFailed(let failure):
       self = reset(Self.text(failure), failure == .dns ? .dnsResolutionFailed : .upstreamConnectionFailure)
     case .upstreamClosed: self = reset("connection termination", .upstreamConnectionTermination)
@@ -143,7 +146,8 @@ public struct LocalReply: Hashable, Sendable {
     case .refused: "remote connection failure, transport failure reason: delayed connect error: Connection refused"
     case .unreachable: "remote connection failure, transport failure reason: delayed connect error: No route to host"
     case .timedOut: "connection timeout"
-    case .tls(let reason): "remote connection failure, transport failure reason: TLS_error: \(reason)"
+    case .outOfFiles: "local connection failure, transport failure reason: Too many open files"
+    case .tls(_, let reason): "remote connection failure, transport failure reason: TLS_error: \(reason)"
     case .dns: "dns resolution failure"
     case .notGranted(let right): "the endpoint needs \(right) of the cluster file"
     }

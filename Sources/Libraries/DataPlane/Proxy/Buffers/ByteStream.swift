@@ -9,7 +9,7 @@ struct ByteStream: ~Copyable {
   enum Handshake {
     case done
     case wouldBlock
-    case failed(String)
+    case failed(TLSError)
   }
 
   let descriptor: Int32
@@ -99,7 +99,7 @@ struct ByteStream: ~Copyable {
       session.acceptSilentEnd()
       return .done
     case .wantRead, .wantWrite: return .wouldBlock
-    case .failed(let error): return .failed(error.description)
+    case .failed(let error): return .failed(error)
     }
   }
 
@@ -156,9 +156,26 @@ extension ProxyError.ConnectFailure {
     switch code {
     case ECONNREFUSED: self = .refused
     case ETIMEDOUT: self = .timedOut
+    case EMFILE, ENFILE: self = .outOfFiles
     default: self = .unreachable
     }
   }
+
+  init(_ error: TLSError) {
+    let fault: TLSFault =
+      switch error {
+      case .noOwnCertificate: .noOwnCertificate
+      case .certificate: .untrustedPeer
+      case .alert: .refusedByPeer
+      case .violation: .notTLS
+      default: .other
+      }
+    self = .tls(fault, error.description)
+  }
+}
+
+extension TLSError {
+  static let noOwnCertificate: TLSError = .configuration("the workload has no certificate yet")
 }
 
 func localAddressOf(_ descriptor: Int32) -> SocketAddress? {

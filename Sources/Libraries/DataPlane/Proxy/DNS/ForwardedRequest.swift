@@ -110,7 +110,7 @@ private final class ServerAttempt: EventHandler {
 
   func open(to server: SocketAddress) {
     do throws(SystemError) {
-      let made = try connect(to: server)
+      let made = try owner.worker.shedder.budgeted(connect(to: server))
       registration = try owner.worker.loop.register(made.descriptor, self)
       socket = consume made
       if owner.isDatagram { send() }

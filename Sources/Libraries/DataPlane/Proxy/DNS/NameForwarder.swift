@@ -11,12 +11,8 @@ final class NameForwarder {
   }
 
   static let port: UInt16 = 53
-  private static let path = "/etc/resolv.conf"
 
   let conntrack = ConntrackTable()
-  private var host = Host()
-  private var stamp: FileStamp?
-  private var lookAgainAt = Instant.zero
   /// By their numbers, which rise.
   private var pending: [UInt64: ForwardedRequest] = [:]
   private var (oldest, next): (UInt64, UInt64) = (0, 0)
@@ -25,19 +21,7 @@ final class NameForwarder {
     if let listed = worker.state.options.nameServers {
       return Host(servers: listed.split(separator: ",").compactMap { try? SocketAddress(parsing: String($0)) })
     }
-    guard worker.loop.now >= lookAgainAt else { return host }
-    lookAgainAt = worker.loop.now + .seconds(1)
-    let present = FileStamp(path: Self.path)
-    if present == stamp { return host }
-    stamp = present
-    let lines = KernelText.read(Self.path) { $0.lines(after: "") }
-    let hostname = KernelText.read("/proc/sys/kernel/hostname", isShort: true) { $0.line(after: "") }
-    let file = ResolverConfiguration(lines.joined(separator: "\n"), hostname: hostname ?? "")
-    let addresses = file.servers.compactMap { IPAddress($0) }
-    // Without any the host itself is asked (resolv.conf(5)).
-    let servers = (addresses.isEmpty ? [.loopback] : addresses).map { SocketAddress.ip($0, port: Self.port) }
-    host = Host(servers: servers, searchDomains: file.searchDomains)
-    return host
+    return worker.resolver.hostFile.content
   }
 
   /// - Parameters:

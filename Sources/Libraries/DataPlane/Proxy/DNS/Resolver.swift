@@ -26,11 +26,13 @@ final class Resolver: Sendable {
   private let refreshSeconds = Atomic<Int64>(60)
   private let loop: EventLoop
   private let channel: LoopBound<DNSClient>
+  let hostFile: HostResolverFile = HostResolverFile()
 
   init(_ servers: DNSServers = .ofThisHost) throws(SystemError) {
     loop = try EventLoop(name: "mesh-resolver")
     channel = LoopBound(try DNSClient(loop: loop, servers), on: loop)
     try loop.start()
+    loop.post { [hostFile, loop] in hostFile.follow(on: loop) }
   }
 
   func stop() { loop.stop() }

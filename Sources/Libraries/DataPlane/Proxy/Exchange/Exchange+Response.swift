@@ -239,11 +239,12 @@ extension Exchange: UpstreamObserver {
     let outcome: AttemptOutcome
     switch failure.reason {
     case .connect(let why):
-      if attempt.isCounted, let ticket = attempt.ticket {
+      if why != .outOfFiles, attempt.isCounted, let ticket = attempt.ticket {
         routing.clusterState?.balancer.report(.connectFailed, ticket, now: now)
       }
-      countForRelease(status: 0)
+      if why != .outOfFiles { countForRelease(status: 0) }
       info.transportFailure = Self.text(why)
+      info.tlsFault = if case .tls(let fault, _) = why { fault } else { nil }
       outcome = .connectFailed
     case .notProcessed: outcome = .notProcessed
     case .closed, .reset: outcome = failure.isNodeLost && failure.isSent ? .nodeLost : .reset(isRequestSent: failure.isSent)
@@ -274,7 +275,8 @@ extension Exchange: UpstreamObserver {
     case .refused: "delayed_connect_error:_Connection_refused"
     case .timedOut: "connection_timeout"
     case .unreachable: "delayed_connect_error:_No_route_to_host"
-    case .tls(let why): "TLS_error:_\(why.replacing(" ", with: "_"))"
+    case .outOfFiles: "Too_many_open_files"
+    case .tls(_, let why): "TLS_error:_\(why.replacing(" ", with: "_"))"
     case .dns: "dns_resolution_failure"
     case .notGranted(let right): "needs_\(right)"
     }

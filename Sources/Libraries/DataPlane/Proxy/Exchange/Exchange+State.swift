@@ -178,6 +178,7 @@ extension Exchange {
     var flags: ResponseFlags = []
     var details = ""
     var transportFailure = ""
+    var tlsFault: TLSFault?
     /// Of the latest attempt that failed.
     var isNodeLost: Bool = false
     var requestBodyBytes: UInt64 = 0

@@ -193,7 +193,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     case .wouldBlock: return false
     case .failed(let reason):
       worker.counters.handshakeFailures += 1
-      worker.noteHandshakeFailure(reason)
+      worker.noteHandshakeFailure(reason.description)
       close()
       return false
     case .done:

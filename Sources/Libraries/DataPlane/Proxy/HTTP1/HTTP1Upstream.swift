@@ -238,7 +238,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private func continueHandshake() {
     switch stream.handshake() {
     case .wouldBlock: return
-    case .failed(let reason): fail(.connect(.tls(reason)))
+    case .failed(let reason): fail(.connect(ProxyError.ConnectFailure(reason)))
     case .done:
       worker.counters.shookHandsUpstream(resumed: stream.isResumed)
       connected()
@@ -304,7 +304,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     case .failed:
       // A server that refuses our certificate says so only now (TLS 1.3), and has seen no request.
       if let refusal = stream.tlsFailure, !hasReceived, requestsCarried == 1 {
-        fail(.connect(.tls(refusal.description)))
+        fail(.connect(ProxyError.ConnectFailure(refusal)))
       } else {
         fail(.reset)
       }

@@ -93,7 +93,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
     case .endOfStream: lost(.closed)
     case .failed:
       // A server that refuses our certificate says so only now (TLS 1.3), and has seen no request.
-      lost(stream.tlsFailure.map { .refused($0.description) } ?? .reset)
+      lost(stream.tlsFailure.map { .refused($0) } ?? .reset)
     }
   }
 
@@ -177,7 +177,7 @@ enum HTTP2CarrierEnd: Equatable {
   case closed
   case reset
   /// TLS failed after the handshake: the peer refused our certificate.
-  case refused(String)
+  case refused(TLSError)
 }
 
 protocol HTTP2CarrierOwner: AnyObject {

@@ -246,10 +246,10 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     case .wouldBlock: return
     // Without a way through the borders, the socket ends before the server has shown a certificate.
     case .failed where route != nil && stream.tls?.peerChain.isEmpty == true: failed(.connect(.unreachable))
-    case .failed(let reason): failed(.connect(.tls(reason)))
+    case .failed(let reason): failed(.connect(ProxyError.ConnectFailure(reason)))
     case .done:
       guard !stream.isTLS || stream.applicationProtocol == "h2" else {
-        return failed(.connect(.tls("the server does not speak HTTP/2")))
+        return failed(.connect(.tls(.other, "the server does not speak HTTP/2")))
       }
       worker.counters.shookHandsUpstream(resumed: stream.isResumed)
       connected()
@@ -386,7 +386,7 @@ extension HTTP2UpstreamConnection: HTTP2CarrierOwner {
     switch reason {
     case .finished, .closed: failed(.closed)
     case .reset: failed(.reset)
-    case .refused(let why): failed(hasSettings ? .reset : .connect(.tls(why)))
+    case .refused(let why): failed(hasSettings ? .reset : .connect(ProxyError.ConnectFailure(why)))
     }
   }
 

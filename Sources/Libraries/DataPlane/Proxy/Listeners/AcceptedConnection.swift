@@ -130,7 +130,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     }
     phase = .reflecting
     _ = Array("\(ip)\n".utf8).withUnsafeBytes { Socket.write(descriptor, $0) }
-    stream = try? ByteStream(Socket.connect(to: .ip(ip, port: number)))
+    stream = try? ByteStream(worker.shedder.budgeted(Socket.connect(to: .ip(ip, port: number))))
   }
 
   /// Takes exactly the bytes that were looked at.
@@ -245,7 +245,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard stream != nil, let result = stream?.handshake() else { return }
     switch result {
     case .wouldBlock: return
-    case .failed(let reason): fail(reason)
+    case .failed(let error): fail(error.description)
     case .done:
       worker.counters.shookHands(resumed: stream?.isResumed)
       serveTLS()

@@ -1,3 +1,4 @@
+import Glibc
 import Networking
 import Primitives
 
@@ -13,6 +14,7 @@ extension ClientConnection {
 final class LoadShedder {
   private unowned let worker: Worker
   private var evictionAllowedAt = Instant.zero
+  private var isEvictionDue: Bool = false
 
   init(of worker: Worker) { self.worker = worker }
 
@@ -26,7 +28,31 @@ final class LoadShedder {
     }
     if admission == .admitted { return true }
     worker.counters.connectionsRefused += 1
+    if !worker.overload.files.admits(descriptor) { noteShortage() }
     return false
+  }
+
+  /// Every socket that the proxy opens for a client passes here, so that none keeps a descriptor of the node's reserve.
+  func budgeted(_ socket: consuming Socket) throws(SystemError) -> Socket {
+    guard worker.overload.files.admits(upstream: socket.descriptor) else {
+      lacksFiles()
+      throw SystemError("connect", code: EMFILE)
+    }
+    return socket
+  }
+
+  /// Idle connections make room, but not at once: the caller may be working on one.
+  private func lacksFiles() {
+    guard !exchange(&isEvictionDue, with: true) else { return }
+    noteShortage()
+    worker.loop.schedule(after: .zero) { [worker] in
+      worker.shedder.isEvictionDue = false
+      worker.shedder.evictIdle()
+    }
+  }
+
+  private func noteShortage() {
+    if worker.overload.files.noteShortage(at: worker.loop.now) { worker.state.options.ranOutOfFiles?() }
   }
 
   /// Closes a share of the connections that are idle, those first that have been so longest, on both sides.
@@ -48,13 +74,17 @@ final class LoadShedder {
     }
   }
 
-  /// One worker watches memory for all.
-  func watchMemory() {
+  /// One worker watches memory and descriptors for all.
+  func watchHost() {
+    worker.overload.use(worker.state.options.overload)
+    if !worker.overload.files.measure() {
+      for peer in (0..<worker.workerCount).compactMap(worker.peer) { peer.loop.post { peer.value.shedder.lacksFiles() } }
+    }
     let level = worker.overload.measured(memoryBytes: MemoryGauge.usedBytes(), groupPercent: MemoryGauge.fullestGroup())
     if level > .normal { evictIdle() }
     let isAtRest: Bool = level == .normal && worker.overload.connectionCount == 0
     worker.loop.schedule(after: isAtRest ? OverloadLimits.restingInterval : OverloadLimits.interval) { [worker] in
-      worker.shedder.watchMemory()
+      worker.shedder.watchHost()
     }
   }
 }

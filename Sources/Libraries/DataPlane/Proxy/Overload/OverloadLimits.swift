@@ -10,6 +10,8 @@ public struct OverloadLimits: Sendable, Hashable {
   public var connectionsPerSource: Int
   /// Descriptor number from which on no client is taken; those above are kept for links, storage and upstream connections.
   public var descriptors: Int
+  /// The limit of open files that the defaults follow from.
+  private var files: Int
 
   /// Percent of the memory or of the connections from which on idle connections make room, and clients connect anew (Envoy's
   /// example begins to disable keep-alive there).
@@ -23,7 +25,11 @@ public struct OverloadLimits: Sendable, Hashable {
   static let descriptorReserve = 512
   /// Descriptors that a small node needs before its first client: files, listeners, links, event loops.
   static let ownDescriptors = 64
-  /// Between two looks at memory.
+  /// Copies for mirrors get one in so many descriptors, which is what remains when every client has an upstream connection.
+  static let mirrorShare: Int = 8
+  /// Long enough for somebody who watches `top` to read it.
+  static let shortageShownFor: Duration = .seconds(10)
+  /// Between two looks at memory and descriptors.
   static let interval: Duration = .milliseconds(250)
   /// The same on a node without clients: a look reads several files of the kernel.
   static let restingInterval: Duration = .seconds(1)
@@ -41,22 +47,40 @@ public struct OverloadLimits: Sendable, Hashable {
     self.connections = connections
     self.connectionsPerSource = connectionsPerSource
     self.descriptors = descriptors
+    files = descriptors + Self.descriptorReserve
   }
 
   /// From the control group, the host's memory and the limit of open files.
   public static func ofThisProcess() -> OverloadLimits {
+    OverloadLimits(memoryBytes: MemoryGauge.limit(), files: filesOfThisProcess)
+  }
+
+  public static var filesOfThisProcess: Int {
     var files = rlimit()
-    let descriptors = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files) == 0 ? Int(clamping: files.rlim_cur) : 1024
-    return OverloadLimits(memoryBytes: MemoryGauge.limit(), files: descriptors)
+    return getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files) == 0 ? Int(clamping: files.rlim_cur) : 1024
   }
 
   init(memoryBytes: Int, files: Int) {
+    self.files = files
     descriptors = files - min(Self.descriptorReserve, files / 4)
     // Half for clients: each may need an upstream connection.
     connections = min(1_000_000, max(8, (descriptors - Self.ownDescriptors) / 2))
     connectionsPerSource = max(min(32, connections), connections / 2)
     self.memoryBytes = memoryBytes
   }
+
+  /// These limits under another limit of open files. Numbers that an operator has chosen stay.
+  func following(files new: Int) -> OverloadLimits {
+    let defaults = OverloadLimits(memoryBytes: memoryBytes, files: files)
+    var next = OverloadLimits(memoryBytes: memoryBytes, files: new)
+    if connections != defaults.connections { next.connections = connections }
+    if connectionsPerSource != defaults.connectionsPerSource { next.connectionsPerSource = connectionsPerSource }
+    if descriptors != defaults.descriptors { next.descriptors = descriptors }
+    return next
+  }
+
+  /// Clients that were admitted may use half of the reserve for their upstream connections. The proxy never takes the rest.
+  var upstreamDescriptors: Int { descriptors + (files - descriptors) / 2 }
 
   /// Long bodies that wait for an authorizer or in a filter. On its way to a service, a body is there up to four times.
   var heldBodiesBytes: Int { memoryBytes / 8 }

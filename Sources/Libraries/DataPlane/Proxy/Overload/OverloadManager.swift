@@ -24,20 +24,22 @@ final class OverloadManager: Sendable {
   private let connections = Atomic<Int>(0)
   private let limits: Mutex<OverloadLimits>
   private let connectionsMax: Atomic<Int>
-  private let descriptorsMax: Atomic<Int>
+  let files: FileBudget = FileBudget()
   private let bySource = Mutex<[IPAddress: Int]>([:])
 
   init(_ limits: OverloadLimits) {
     self.limits = Mutex(limits)
     connectionsMax = Atomic(limits.connections)
-    descriptorsMax = Atomic(limits.descriptors)
     heldBodies = ByteBudget(limits.heldBodiesBytes)
+    files.use(limits)
   }
 
-  func use(_ new: OverloadLimits) {
+  /// The limit of open files may have changed since `written` was made.
+  func use(_ written: OverloadLimits) {
+    let new = written.following(files: OverloadLimits.filesOfThisProcess)
     limits.withLock { $0 = new }
     connectionsMax.store(new.connections, ordering: .relaxed)
-    descriptorsMax.store(new.descriptors, ordering: .relaxed)
+    files.use(new)
     heldBodies.resize(to: new.heldBodiesBytes)
   }
 
@@ -78,9 +80,9 @@ final class OverloadManager: Sendable {
     case sourceFull
   }
 
-  /// Whether a new client connection fits. `descriptor` tells how many are in use: the kernel gives the lowest free number.
+  /// Whether a new client connection fits.
   func admission(from source: IPAddress?, descriptor: Int32) -> Admission {
-    guard level < .full, Int(descriptor) < descriptorsMax.load(ordering: .relaxed),
+    guard level < .full, files.admits(descriptor),
       connectionCount < connectionsMax.load(ordering: .relaxed)
     else { return .full }
     guard let source, !source.isLoopback else { return .admitted }

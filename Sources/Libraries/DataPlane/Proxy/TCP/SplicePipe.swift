@@ -9,10 +9,11 @@ final class SplicePipe {
   private var held = 0
 
   /// Nil when the process is out of descriptors.
-  init?() {
+  init?(within files: FileBudget) {
     var (reads, writes): (Int32, Int32) = (-1, -1)
     guard cl_splice_pipe(&reads, &writes, Int32(ProxyLimits.splicePipeBytes)) == 0 else { return nil }
     (readSide, writeSide) = (reads, writes)
+    guard files.admits(writes) else { return nil }
   }
 
   deinit {
@@ -48,7 +49,7 @@ final class SplicePipe {
 struct SplicePipePool {
   private var free: [SplicePipe] = []
 
-  mutating func take() -> SplicePipe? { free.popLast() ?? SplicePipe() }
+  mutating func take(within files: FileBudget) -> SplicePipe? { free.popLast() ?? SplicePipe(within: files) }
 
   mutating func give(_ pipe: SplicePipe) {
     if pipe.isEmpty, free.count < ProxyLimits.pooledPipes { free.append(pipe) }

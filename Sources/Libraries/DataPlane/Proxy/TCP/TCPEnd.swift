@@ -120,7 +120,7 @@ final class SocketEnd: TCPEnd, EventHandler {
   private func continueHandshake() {
     switch stream.handshake() {
     case .wouldBlock: return
-    case .failed(let reason): failConnect(.tls(reason))
+    case .failed(let reason): failConnect(ProxyError.ConnectFailure(reason))
     case .done:
       phase = .open
       let waiting = connecting

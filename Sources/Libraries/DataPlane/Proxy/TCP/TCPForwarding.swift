@@ -311,9 +311,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     server = nil
     worker.counters.upstreamConnectFailures += 1
     lastFailure = failure
-    if case .tls(let reason) = failure { transportFailure = reason }
+    if case .tls(_, let reason) = failure { transportFailure = reason }
     if failure == .dns { flags.insert(.dnsResolutionFailed) }
-    settle(result, isFailed: true)
+    if failure == .outOfFiles { release() } else { settle(result, isFailed: true) }
     if ticket != nil, attempts < ProxyLimits.connectAttempts {
       countFailedAttemptAtWorkload()
       leaveWorkload()
@@ -392,7 +392,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     case .noCluster: flags.insert(.noClusterFound)
     case .noEndpoint: flags.insert(.noHealthyUpstream)
     case .overflow: flags.insert(.upstreamOverflow)
-    case .connectFailed: flags.insert(.upstreamConnectionFailure)
+    case .connectFailed: flags.insert(lastFailure == .outOfFiles ? .overloadManager : .upstreamConnectionFailure)
     }
     if let authority = routeInput.authority, client.awaitsAnswer {
       let answer = tunnelRefusal(refusal, of: authority)

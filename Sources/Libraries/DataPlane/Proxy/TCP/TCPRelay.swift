@@ -215,7 +215,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   private func splice(_ flow: Flow, _ budget: inout Int) -> Progress {
     guard let from = flow.source.plainDescriptor, let to = flow.sink.plainDescriptor,
-      let pipe = flow.pipe ?? worker.pipes.take()
+      let pipe = flow.pipe ?? worker.pipes.take(within: worker.overload.files)
     else {
       flow.mustCopy = true
       return .moved

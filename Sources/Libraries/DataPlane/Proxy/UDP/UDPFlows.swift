@@ -17,7 +17,7 @@ final class UDPFlows {
   deinit { buffer.deallocate() }
 
   /// This worker's share of the node's flows.
-  private var capacity: Int { max(1, min(UDPLimits.flows, worker.state.options.overload.descriptors / 4) / worker.workerCount) }
+  private var capacity: Int { max(1, min(UDPLimits.flows, worker.overload.files.size / 4) / worker.workerCount) }
 
   /// In a full table, the flow that has been idle longest gives way.
   func add(_ flow: UDPFlow) {

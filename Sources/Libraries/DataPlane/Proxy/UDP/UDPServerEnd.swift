@@ -23,7 +23,7 @@ final class UDPServerEnd: DatagramEnd, EventHandler, TimerHandler {
   /// The observer is told in the next turn, as of a connection.
   init(of flow: UDPFlow, to address: SocketAddress, _ worker: Worker, for observer: any TCPConnectObserver) throws(SystemError)
   {
-    let socket = try Socket.datagrams(to: address)
+    let socket = try worker.shedder.budgeted(Socket.datagrams(to: address))
     let descriptor = socket.descriptor
     self.socket = consume socket
     (self.flow, self.address, self.worker, connecting) = (flow, address, worker, observer)

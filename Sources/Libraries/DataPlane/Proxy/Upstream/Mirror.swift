@@ -19,7 +19,8 @@ final class Mirror: ClusterCallObserver {
   static func send(_ exchange: Exchange, _ body: [UInt8], to cluster: ClusterIndex) {
     let worker = exchange.worker
     guard exchange.state === worker.state else { return }
-    guard worker.mirrors.begin(body.count) else { return worker.counters.mirrorsDropped += 1 }
+    let sockets = max(1, worker.overload.files.size / OverloadLimits.mirrorShare / worker.workerCount)
+    guard worker.mirrors.begin(body.count, sockets: sockets) else { return worker.counters.mirrorsDropped += 1 }
     var head = exchange.original.head?.head ?? exchange.head
     // The field for the request's own workload is not for others.
     if let before = exchange.original.clientCertificate { ForwardedClientCert.restore(before, in: &head) }
@@ -51,8 +52,8 @@ struct MirrorBudget {
   private var bytes = 0
 
   /// False when there is no room for a copy with a body of this size.
-  mutating func begin(_ size: Int) -> Bool {
-    guard count < ProxyLimits.mirrorsMax, bytes + size <= ProxyLimits.mirrorBytesMax else { return false }
+  mutating func begin(_ size: Int, sockets: Int) -> Bool {
+    guard count < min(sockets, ProxyLimits.mirrorsMax), bytes + size <= ProxyLimits.mirrorBytesMax else { return false }
     count += 1
     bytes += size
     return true

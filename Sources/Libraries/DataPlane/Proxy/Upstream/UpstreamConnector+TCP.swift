@@ -14,10 +14,12 @@ extension UpstreamConnector {
     }
     if let flow = forwarding.routeInput.flow {
       // A private network hands out stream sockets only.
-      guard address.ip != nil, !address.isInPrivateNetwork, !worker.udp.leadsBack(to: address),
-        let end = try? UDPServerEnd(of: flow, to: address, worker, for: forwarding)
-      else { throw .unreachable }
-      return end
+      guard address.ip != nil, !address.isInPrivateNetwork, !worker.udp.leadsBack(to: address) else { throw .unreachable }
+      do throws(SystemError) {
+        return try UDPServerEnd(of: flow, to: address, worker, for: forwarding)
+      } catch {
+        throw ProxyError.ConnectFailure(errno: error.code)
+      }
     }
     let isChosenByCaller = forwarding.cluster?.discovery == .originalDestination && forwarding.inboundAdmission == nil
     let stream = try upstreamStream(

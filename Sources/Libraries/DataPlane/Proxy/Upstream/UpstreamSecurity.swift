@@ -113,10 +113,11 @@ extension UpstreamConnector {
     to address: SocketAddress, _ security: UpstreamSecurity, _ state: ServingState, for content: TLSContent = .http1,
     keepAlive: TCPKeepAlive? = nil, from network: IPAddress? = nil
   ) throws(ProxyError.ConnectFailure) -> ByteStream {
-    let socket =
+    let opened =
       if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else {
         try connect(to: address, from: network, security, state)
       }
+    guard let socket = try? worker.shedder.budgeted(opened) else { throw .outOfFiles }
     if case .unix = address, state.options.refusesOwnSockets, NodeSockets.areReached(by: socket, at: address) {
       throw .unreachable
     }
@@ -151,7 +152,7 @@ extension UpstreamConnector {
           socket, context, serverName: serverName, expecting: tls.expectedPeer(serverName))
       }
     } catch {
-      throw .tls(error.description)
+      throw ProxyError.ConnectFailure(error)
     }
   }
 }
@@ -169,7 +170,7 @@ extension ServingState {
       }
       if let context = tls.clients[source] { return context }
     }
-    throw .configuration("the workload has no certificate yet")
+    throw .noOwnCertificate
   }
 
   /// An identity, and the same workload in the trust domains that are taken for the mesh's own (Istio, `trustDomainAliases`).

@@ -47,6 +47,7 @@ public struct PastRequest: Hashable, Sendable, Codable {
   /// Envoy's response code details.
   public var details = ""
   public var transportFailure = ""
+  public var tlsFault: TLSFault?
   /// The latest attempt that failed had lost the whole connection to its endpoint's node.
   public var isNodeLost: Bool?
   public var requestBytes: UInt64 = 0

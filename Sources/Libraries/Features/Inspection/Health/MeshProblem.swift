@@ -40,7 +40,9 @@ public struct MeshProblem: Sendable, Hashable {
       return isAtSameNode && (isOutOfReach || other.refusal != nil || [.workloadStopped, .gatewayClosed].contains(other.code))
     case .workloadStopped: return isAtSameNode && isOutOfReach
     case .clockSkew: return isAtSameNode && [.certificateInvalid, .certificateExpiring].contains(other.code)
-    case .diskFull: return isAtSameNode && other.code == .auditLog
+    case .diskFull: return isAtSameNode && [.auditLog, .logOutput].contains(other.code)
+    case .outOfFiles: return isOutOfReach || other.code == .serviceFailing || isAtSameNode && other.code == .hostSetup
+    case .proxyStalled: return isOutOfReach || [.serviceFailing, .serviceSlow].contains(other.code)
     case .nodeUnreachable: return isOutOfReach
     case .tlsFiles: return other.failure == .connect
     case .siteLink: return other.service?.contains("@") == true

@@ -172,7 +172,7 @@ private struct CauseWords {
     }
     if request.has("OM") {
       return (
-        .overloaded, "The node had no memory or connections left for it.",
+        .overloaded, "The node had no memory, connections or open files left for it.",
         "mesh-node status names the limit that was reached."
       )
     }
@@ -242,7 +242,7 @@ private struct CauseWords {
   private var otherSite: Words? {
     guard let site = routing?.site, !request.has("UT") else { return nil }
     let there: String = "On site \(site), mesh-node explain \(request.id)"
-    if request.has("UF"), !request.transportFailure.contains("TLS") {
+    if request.has("UF"), tlsFault == nil {
       return (
         .deadEndpoint, "\(workload) could not be reached through the borders to site \(site).",
         "mesh-node sites shows whether that site is silent. If it is not, mesh-node services there shows the workload's state."
@@ -275,7 +275,7 @@ private struct CauseWords {
         "See why \(service) takes so long, or raise `timeout` in the rule."
       )
     }
-    if request.has("UF"), failure.contains("TLS") { return tls(failure) }
+    if request.has("UF"), let tlsFault { return tls(tlsFault, failure) }
     if request.has("DF") {
       return (
         .unknownName, "The name \(request.host) has no address.",
@@ -316,12 +316,22 @@ private struct CauseWords {
     return nil
   }
 
-  private func tls(_ failure: String) -> Words {
-    let lower = failure.lowercased()
-    let why =
-      lower.contains("wrong version") || lower.contains("record") || lower.contains("packet length")
-      ? "it does not speak TLS there"
-      : lower.contains("verify") || lower.contains("certificate") ? "its certificate is not trusted" : "they did not agree"
+  /// Nodes of earlier versions send only Envoy's token.
+  private var tlsFault: TLSFault? { request.tlsFault ?? (request.transportFailure.hasPrefix("TLS_error:") ? .other : nil) }
+
+  private func tls(_ fault: TLSFault, _ failure: String) -> Words {
+    let why: String
+    switch fault {
+    case .noOwnCertificate:
+      return (
+        .tlsMismatch, "\(caller) had no certificate yet, so it could not call \(workload).",
+        "If that lasts, mesh-node status on the caller's node says why none is issued."
+      )
+    case .untrustedPeer: why = "its certificate is not trusted"
+    case .refusedByPeer: why = "it has refused the caller's certificate or settings"
+    case .notTLS: why = "it does not speak TLS there"
+    case .other: why = "they did not agree"
+    }
     return (
       .tlsMismatch, "The TLS handshake with \(workload) at \(endpoint) failed: \(why) (\(failure)).",
       "Set `tls.mode` in \(destinationRule) to what the server speaks, and its `caCertificates` to who signs its certificate."

@@ -109,6 +109,7 @@ struct PastRequestRecorder {
     (request.flags, request.details, request.transportFailure) = (
       exchange.info.flags.text, exchange.info.details, exchange.info.transportFailure
     )
+    request.tlsFault = exchange.info.tlsFault
     if exchange.info.isNodeLost { request.isNodeLost = true }
     request.requestBytes = UInt64(exchange.head.receivedBytes) + exchange.info.requestBodyBytes
     request.responseBytes = exchange.info.responseHeadBytes + exchange.info.responseBodyBytes

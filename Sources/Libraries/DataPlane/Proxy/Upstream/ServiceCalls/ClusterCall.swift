@@ -264,6 +264,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   // MARK: Its end
 
   private func failAttempt(_ failure: UpstreamFailure) {
+    if failure.reason == .connect(.outOfFiles) { return fail(503, .overloadManager, failure.error) }
     let isConnect = if case .connect = failure.reason { true } else { false }
     if isConnect || failure.isSilent, let ticket {
       clusterState.balancer.report(.connectFailed, ticket, now: worker.loop.now)

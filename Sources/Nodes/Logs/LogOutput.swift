@@ -1,0 +1,211 @@
+import CLinux
+import Dispatch
+import Glibc
+import Networking
+import Primitives
+import Synchronization
+
+/// The way of every log to its file, pipe or terminal. Nobody waits for it: lines go into a bounded queue, which a thread of its own
+/// writes. Lines that find no room, or cannot be written, are dropped and counted.
+final class LogOutput: Sendable {
+  /// Makes the line that stands for so many dropped ones.
+  typealias GapLine = @Sendable (_ dropped: UInt64) -> [UInt8]
+
+  private enum Writer { case absent, waiting, working }
+
+  private struct State {
+    var events: [UInt8] = []
+    var calls: [UInt8] = []
+    var writer: Writer = .absent
+    /// When the writer last got work or made progress.
+    var movedAt: Instant = .zero
+    var droppedAt: Instant?
+    var written: UInt64 = 0
+    var dropped: UInt64 = 0
+    /// Dropped lines that no gap line has reported yet.
+    var untold: UInt64 = 0
+  }
+
+  private struct Known: Sendable { weak var output: LogOutput? }
+
+  private static let known: Mutex<[Known]> = Mutex([])
+  private static let callBytesOfAll: Atomic<Int> = Atomic(0)
+  private static let droppedOfAll: Atomic<UInt64> = Atomic(0)
+  static let standardOutput: LogOutput = LogOutput(.standardOutput)
+
+  let destination: LogDestination
+  private let fileBytesMax: Int?
+  private let gapLine: GapLine?
+  private let state: Mutex<State> = Mutex(State())
+  private let news: DispatchSemaphore = DispatchSemaphore(value: 0)
+
+  /// - Parameter fileBytesMax: a file of this size takes no more lines about calls.
+  init(_ destination: LogDestination, fileBytesMax: Int? = nil, gapLine: GapLine? = nil) {
+    self.destination = destination
+    self.fileBytesMax = fileBytesMax
+    self.gapLine = gapLine
+    Self.known.withLock { $0 = $0.filter { $0.output != nil } + [Known(output: self)] }
+    if destination.descriptor == nil { enqueue([]) { _ in true } }
+  }
+
+  static var all: [LogOutput] { known.withLock { $0.compactMap(\.output) } }
+  static var droppedLines: UInt64 { droppedOfAll.load(ordering: .relaxed) }
+
+  // MARK: Lines
+
+  /// Whole lines about the node. They have a queue of their own, so that no flood of calls displaces them.
+  func add(events lines: [UInt8]) {
+    enqueue(lines) { state in
+      guard state.events.count < LogLimits.waitingBytesMax else { return false }
+      state.events.append(contentsOf: lines)
+      return true
+    }
+  }
+
+  /// Whole lines whose number clients decide.
+  func add(calls lines: [UInt8]) {
+    enqueue(lines) { state in
+      let isTight = Self.callBytesOfAll.load(ordering: .relaxed) >= LogLimits.waitingBytesOfAllMax
+      guard state.calls.count < (isTight ? LogLimits.waitingBytesMin : LogLimits.waitingBytesMax) else { return false }
+      Self.callBytesOfAll.add(lines.count, ordering: .relaxed)
+      state.calls.append(contentsOf: lines)
+      return true
+    }
+  }
+
+  private func enqueue(_ lines: [UInt8], by append: (inout State) -> Bool) {
+    let (isTaken, writer) = state.withLock { state in
+      if state.writer != .working { state.movedAt = EventLoop.monotonicNow() }
+      return (append(&state), exchange(&state.writer, with: .working))
+    }
+    if !isTaken { noteDropped(Self.count(lines[...])) }
+    switch writer {
+    case .absent: startWriter()
+    case .waiting: news.signal()
+    case .working: break
+    }
+  }
+
+  func noteDropped(_ count: UInt64) {
+    guard count > 0 else { return }
+    Self.droppedOfAll.add(count, ordering: .relaxed)
+    state.withLock { state in
+      state.dropped += count
+      state.untold += count
+      state.droppedAt = EventLoop.monotonicNow()
+    }
+  }
+
+  private static func count(_ lines: ArraySlice<UInt8>) -> UInt64 {
+    lines.withUnsafeBytes { bytes in
+      guard var next = bytes.baseAddress else { return 0 }
+      let end = next + bytes.count
+      var count: UInt64 = 0
+      while let found = memchr(next, 0x0A, end - next) {
+        count += 1
+        next = UnsafeRawPointer(found) + 1
+      }
+      // The format of an access log may have no line end.
+      return next < end ? count + 1 : count
+    }
+  }
+
+  // MARK: Condition
+
+  /// Lines since the start.
+  var counts: (written: UInt64, dropped: UInt64) { state.withLock { ($0.written, $0.dropped) } }
+
+  /// Asks the disk.
+  var isFull: Bool { fileBytesMax.map { destination.size >= $0 } ?? false }
+
+  var trouble: String? {
+    if isStalled { return "\(destination.name) takes no output, so lines of the log wait or are dropped" }
+    guard let at = state.withLock({ $0.droppedAt }), EventLoop.monotonicNow() - at < LogLimits.lossShownFor else { return nil }
+    return "lines of the log could not be written to \(destination.name)"
+  }
+
+  private var isStalled: Bool {
+    state.withLock { $0.writer == .working && EventLoop.monotonicNow() - $0.movedAt >= LogLimits.stalledAfter }
+  }
+
+  /// Returns when all logs have written their lines, except those that take no output.
+  static func flushAll(within limit: Duration = LogLimits.flushTime) async {
+    let end = EventLoop.monotonicNow() + limit
+    for output in all {
+      while output.state.withLock({ $0.writer == .working }), !output.isStalled, EventLoop.monotonicNow() < end {
+        try? await Task.sleep(for: LogLimits.gatherTime)
+      }
+    }
+  }
+
+  // MARK: The writer
+
+  private func startWriter() {
+    var thread = pthread_t()
+    let output = Unmanaged.passRetained(self)
+    guard pthread_create(&thread, nil, { LogOutput.main($0) }, output.toOpaque()) == 0 else {
+      // The next line tries again.
+      state.withLock { $0.writer = .absent }
+      return output.release()
+    }
+    pthread_detach(thread)
+  }
+
+  private static func main(_ context: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
+    cl_set_thread_name("mesh-log")
+    if let context { Unmanaged<LogOutput>.fromOpaque(context).takeRetainedValue().writeUntilIdle() }
+    return nil
+  }
+
+  private func writeUntilIdle() {
+    // Two buffers take turns, so that the proxy allocates nothing.
+    var calls: [UInt8] = []
+    repeat {
+      destination.open()
+      let events = state.withLock { state in
+        swap(&state.calls, &calls)
+        return exchange(&state.events, with: [])
+      }
+      write(events)
+      if isFull {
+        noteDropped(Self.count(calls[...]))
+      } else {
+        write(calls)
+        tellGap()
+      }
+      Self.callBytesOfAll.subtract(calls.count, ordering: .relaxed)
+      if !calls.isEmpty { poll(nil, 0, Int32(LogLimits.gatherTime.inMilliseconds)) }
+      calls.removeAll(keepingCapacity: calls.count <= LogLimits.keptBufferBytesMax)
+    } while awaitLines()
+  }
+
+  /// False when the thread is to end.
+  private func awaitLines() -> Bool {
+    let hasLines = state.withLock { state in
+      state.movedAt = EventLoop.monotonicNow()
+      if state.events.isEmpty, state.calls.isEmpty { state.writer = .waiting }
+      return state.writer == .working
+    }
+    if hasLines || news.wait(timeout: .now() + LogLimits.writerIdleTime.inSeconds) == .success { return true }
+    let isCalled = state.withLock { state in
+      if state.writer == .waiting { state.writer = .absent }
+      return state.writer == .working
+    }
+    if isCalled { news.wait() }
+    return isCalled
+  }
+
+  private func write(_ lines: [UInt8]) {
+    guard !lines.isEmpty else { return }
+    let end = destination.write(lines) { state.withLock { $0.movedAt = EventLoop.monotonicNow() } }
+    let written = Self.count(lines[..<end])
+    state.withLock { $0.written += written }
+    noteDropped(Self.count(lines[end...]))
+  }
+
+  private func tellGap() {
+    let untold = state.withLock { $0.untold }
+    guard untold > 0, let line = gapLine?(untold), destination.write(line, moved: {}) == line.count else { return }
+    state.withLock { $0.untold -= untold }
+  }
+}
