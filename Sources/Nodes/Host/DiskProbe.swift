@@ -9,7 +9,7 @@ final class DiskProbe<Value: Sendable>: Sendable {
   }
 
   /// `top` waits for a node's problems, and must not take the node for silent.
-  private static var patience: Duration { .milliseconds(250) }
+  private static var timeout: Duration { .milliseconds(250) }
 
   private let ask: @Sendable () -> Value?
   private let queue: DispatchQueue = DispatchQueue(label: "disk probe")
@@ -26,7 +26,7 @@ final class DiskProbe<Value: Sendable>: Sendable {
         state.askedAt = at
         return at
       }
-      while state.withLock({ $0.askedAt == askedAt }), askedAt.duration(to: .now) < Self.patience, !Task.isCancelled {
+      while state.withLock({ $0.askedAt == askedAt }), askedAt.duration(to: .now) < Self.timeout, !Task.isCancelled {
         try? await Task.sleep(for: .milliseconds(1))
       }
       return state.withLock { $0.latest }
