@@ -50,5 +50,5 @@ class BuildRoot:
         self.install("make libraries")
         self.run("test ! -e /usr/include/nghttp2")
         # Other rings wait for real clocks meanwhile.
-        self.run("nice -n 19 make build-demo")
+        self.run("nice -n 5 make build-demo")
         self.run("scripts/test/tour .build/bin/mesh-node")
