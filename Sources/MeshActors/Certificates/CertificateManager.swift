@@ -356,7 +356,11 @@ public actor CertificateManager {
     if isSelfIssued, !source.standsIn { await once(Self.nodeName) { await self.renewNode() } }
     for key in wanted.keys.sorted() where denial(of: key) == nil {
       let isReplaced = workloads[key].map(isOfFormerDomain) == true || selfSigned.contains(key) && !source.isUnanswered
-      guard isReplaced || isDue("\(key)", workloads[key]?.chain ?? [], at: now) else { continue }
+      guard isReplaced || isDue("\(key)", workloads[key]?.chain ?? [], at: now) else {
+        // A stored certificate becomes good again when its CA is back in the bundle.
+        if !selfSigned.contains(key) { troubles.end("\(key)") }
+        continue
+      }
       await once("\(key)") { await self.renewWorkload(key) }
     }
     // Last: nodes of earlier versions see it in the node's row, and take it for a sign that all are renewed.

@@ -46,7 +46,7 @@ public struct ConfigurationClient: Sendable {
       if let error = await quorumLost(since: started) { throw error }
       try await pause(until: deadline)
     }
-    if let error = await quorumLost(since: .now - .seconds(3600)) { throw error }
+    guard cluster.view.quorum.isReachable else { throw cluster.view.noQuorum }
     let why = last.map { " (\($0.message))" } ?? ""
     throw MeshError(.timeout, "nobody could take the change in time\(why); see: mesh-node roles")
   }
@@ -72,7 +72,7 @@ public struct ConfigurationClient: Sendable {
   }
 
   private func quorumLost(since started: ContinuousClock.Instant) async -> MeshError? {
-    guard !cluster.view.quorum.isReachable, started.duration(to: .now) > .seconds(2) else { return nil }
+    guard cluster.view.isWaitFutile, started.duration(to: .now) > .seconds(2) else { return nil }
     return cluster.view.noQuorum
   }
 
@@ -94,6 +94,7 @@ public struct ConfigurationClient: Sendable {
       if let error = await quorumLost(since: started) { throw error }
       try await pause(until: deadline)
     }
+    guard cluster.view.quorum.isReachable else { throw cluster.view.noQuorum }
     throw MeshError(.timeout, "no leader could say in time what is decided; see: mesh-node status")
   }
 

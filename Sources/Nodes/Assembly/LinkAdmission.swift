@@ -15,6 +15,28 @@ struct LinkAdmission {
   var control: ControlState
   /// Without a leader that state may be old.
   var hasLeader = true
+  /// This node, if it is the only voter. Nobody can then have a later log, unless its disk was rolled back.
+  var soleVoter: NodeName?
+
+  /// As `refusal`, with the code that tells a former voter to stop voting.
+  func denial(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]], ownsFirst: Bool) -> LinkDenial? {
+    guard isFormerVoter(node, trust: trust, own: Array(authorities.prefix(1))) else {
+      return refusal(of: node, trust: trust, authorities: authorities, ownsFirst: ownsFirst).map { LinkDenial(.declined, $0) }
+    }
+    return LinkDenial(
+      .formerVoter,
+      "\(node) was a voter before the cluster was recovered without it, and may have changes that the cluster lacks; "
+        + "save those there with mesh-node backup --local FILE, stop it, "
+        + (listed.contains(node) && !control.rights.isHardened
+          ? "move its data directory away, and start it again"
+          : "move its data directory and cluster.json away, and join it with a new token: mesh-node token create"))
+  }
+
+  private func isFormerVoter(_ node: NodeName, trust: LinkTrust, own: [[UInt8]]) -> Bool {
+    if case .token = trust { return false }
+    guard Self.isAnyKnown(own, QuorumRecovery.formerAuthorities(of: node, in: control)) else { return false }
+    return control.posture(of: node) == .gone || !Self.isAnyKnown(own, control.trust.anchors(of: node).map(\.certificate))
+  }
 
   /// Why the node is not let in for that reason, as both sides will read it; nil when it is.
   ///
@@ -37,7 +59,13 @@ struct LinkAdmission {
     // This node may have been started with an earlier token, whose key a worker node finds in the log.
     case .ownToken: if !control.rights.demandsSignatures { return nil }
     // The CAs that this node knew may all have been replaced. With a leader, it learns the new ones from the log.
-    case .laterMember: return hasLeader ? "\(node) is not known as a member yet" : nil
+    case .laterMember:
+      guard hasLeader else { return nil }
+      guard let soleVoter else { return "\(node) is not known as a member yet" }
+      // The link lets this node take the cluster's state. Where forgotten nodes need a token, their word is not enough for that.
+      guard control.rights.demandsSignatures else { return nil }
+      return "\(node) has a later state than \(soleVoter), which was rolled back or recovered; if the others have a leader, "
+        + "stop \(soleVoter), forget it there, and join it with an empty data directory; else join \(node) with a new token"
     case .bundle where control.needsToken(node), .joinSecret where control.needsToken(node):
       return "\(node) was forgotten by the cluster, and comes back with a new token only: mesh-node token create"
     case .bundle:
@@ -50,7 +78,7 @@ struct LinkAdmission {
     // A certificate of an earlier life is still good when the cluster has forgotten that node, and another has its name.
     // Anybody can offer another node's authority: where not all are trusted alike, only its key counts.
     let own = control.rights.demandsSignatures ? Array(authorities.prefix(ownsFirst ? 1 : 0)) : authorities
-    guard !known.isEmpty, !Self.isAnyKnown(own, known) else { return nil }
+    guard !known.isEmpty, !Self.isAnyKnown(own, known.map(\.certificate)) else { return nil }
     return """
       the cluster knows \(node) with another certificate authority; give it back the pki folder of its data directory, \
       start it under a new name, or, when the other is gone for good: mesh-node forget \(node)
@@ -72,9 +100,9 @@ struct LinkAdmission {
   }
 
   /// An authority that was renewed has its key and another certificate.
-  private static func isAnyKnown(_ offered: [[UInt8]], _ known: ArraySlice<TrustAnchor>) -> Bool {
-    if known.contains(where: { offered.contains($0.certificate) }) { return true }
-    let keys = Set(known.compactMap { key($0.certificate) })
+  private static func isAnyKnown(_ offered: [[UInt8]], _ known: [[UInt8]]) -> Bool {
+    if known.isEmpty || known.contains(where: offered.contains) { return !known.isEmpty }
+    let keys = Set(known.compactMap(key))
     return offered.contains { der in key(der).map(keys.contains) ?? false }
   }
 

@@ -19,10 +19,7 @@ import Transport
 /// How the running parts of a node are made, in this order. Nothing is served yet.
 extension NodeParts {
   func links(on loop: EventLoop, events: @escaping @Sendable (LinkEvent) -> Void) throws -> LinkNetwork {
-    var local = LocalNode(
-      name: node.name, cluster: file.cluster, incarnation: incarnation, trustDomain: file.trustDomain,
-      address: try node.socketAddress(port: file.ports.link, from: node))
-    local.secondAddress = node.secondAddress.flatMap { SocketAddress(endpoint: $0, port: file.ports.link) }
+    let local = try LocalNode(node, of: file, incarnation: incarnation)
     return try LinkNetwork(
       loop: loop, local: local, credentials: try linkCredentials(identity, trust), wallSeconds: { [clock] in clock.seconds },
       events: events)
@@ -55,6 +52,10 @@ extension NodeParts {
     (local.listenHost, local.secondHost) = (node.address, node.secondAddress)
     local.votersWanted = file.voters
     local.isResuming = isResuming
+    local.absentHost = file.nodes.first { $0.name == node.name && $0.address != node.address }?.address
+    // A new token lets a former voter in again.
+    if options.token != nil { unlink("\(directory)/\(Withdrawal.formerVoterMark)") }
+    local.withdrawal = Withdrawal(markedIn: directory)
     local.beginsHardened = InitialHardening(file: file, storage: storage).isDue
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,

@@ -76,7 +76,8 @@ struct NodeParts {
         trust: trust)
       for case let repair? in [authority.repair, identity.repair] { log.warning(repair) }
       let before = StoredFact.number(try storage.value(StoredFact.incarnation)) ?? 0
-      incarnation = max(clock.milliseconds(), before + 1)
+      // Where the stored number is ahead of the clock, a node and its copy must not both take the next one.
+      incarnation = max(clock.milliseconds(), before + UInt64.random(in: 1...1_000))
       storage.set(StoredFact.incarnation, StoredFact.bytes(incarnation))
       let found = hasSecret ? try secretFiles.load(cluster: file.cluster, remembered: remembered) : nil
       if let warning = found?.warning { log.warning(warning) }
@@ -117,15 +118,11 @@ struct NodeParts {
     }
   }
 
-  /// A node that knows no authority yet verifies this node's certificate with what is offered here: this node's own
-  /// authority, and the one that issued the certificate when that was another node's.
   func linkCredentials(_ identity: NodeIdentity, _ trust: TrustBundle) throws -> LinkCredentials {
-    let own = authority.certificate
-    let issuer = trust.authorities.first { $0 != own && identity.chain.last?.isIssued(by: $0) == true }
     let secret = secrets.joinSecret
-    var credentials = LinkCredentials(
-      identity: try TLSIdentity(chain: identity.chain, key: identity.key), authorities: [own] + (issuer.map { [$0] } ?? []),
-      bundle: trust, joinSecret: secret?.bytes, token: options.token?.linkToken)
+    var credentials = try LinkCredentials(identity, authority, trust)
+    credentials.joinSecret = secret?.bytes
+    credentials.token = options.token?.linkToken
     credentials.otherSecrets = secret?.otherReadings ?? []
     return credentials
   }

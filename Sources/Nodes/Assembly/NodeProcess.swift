@@ -73,7 +73,7 @@ public enum NodeProcess {
     do {
       let hasMoved = try await live(file, node, options, predecessor, askSuccessor, signals, pending)
       await LogOutput.flushAll()
-      if hasMoved { try NodePlacement.startAgain(options.reloadCommand) }
+      if hasMoved { try RestartInPlace.run(options.reloadCommand) }
     } catch {
       await LogOutput.flushAll()
       throw error
@@ -97,7 +97,7 @@ public enum NodeProcess {
     } catch { log.warning("\(error)") }
     if let predecessor { try file.checkBeforeReload(of: node, replacing: predecessor) }
     if options.token == nil { try KnownMembers(of: node, in: file)?.checkBeforeStart() }
-    DescriptorStore.shared.activate(inheriting: try await predecessor?.takeOver() ?? ServiceManager.passedDescriptors())
+    DescriptorStore.shared.activate(inheriting: try await predecessor?.takeOver() ?? RestartInPlace.inheritedDescriptors())
     var options = options
     options.isReload = predecessor != nil
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
@@ -124,7 +124,8 @@ public enum NodeProcess {
       if let signal = pending().first(where: isEnd) {
         if signal == restartSignal {
           runtime.log.info("stopping for a restart; the workloads stay published")
-          return await runtime.stopForRestart()
+          for descriptor in await runtime.stopForRestart().values { close(descriptor) }
+          return
         }
         runtime.log.info("stopping (\(signal == SIGINT ? "SIGINT" : "SIGTERM")); a second signal ends it at once")
         break
@@ -137,6 +138,14 @@ public enum NodeProcess {
         }
         await ReplacedProcess(runtime, drain: drain, ask: askSuccessor).serve { pending().contains(where: isEnd) }
         return await runtime.stopProxy()
+      }
+      // Revisions may repeat or go back in the new state, and every cache of the node relies on their order.
+      if let state = await runtime.replacement {
+        let descriptors = await runtime.stopForRestart()
+        try OfflineRecovery.replaceHistory(
+          by: state, directory: runtime.parts.directory, cluster: runtime.file.cluster.string, node: runtime.node.name)
+        await LogOutput.flushAll()
+        try RestartInPlace.run(runtime.options.reloadCommand, keeping: descriptors)
       }
       await runtime.attention.wait(atMost: signalInterval)
     }

@@ -21,6 +21,7 @@ extension NodeRuntime {
   func makeComponents() -> [any NodeComponent] {
     [
       ClusterProblems(node: self),
+      WithdrawalController(node: self),
       BackgroundJob { await self.identities.run() },
       BackgroundJob { await self.borrowedSecrets.run() },
       logins,
@@ -61,6 +62,7 @@ extension NodeRuntime {
       SettingsProposer(cluster: cluster, file: file, storage: parts.storage, log: log),
       AuthorityLimit(cluster: cluster),
       BackgroundJob(.established) { await self.removeDeadNodes() },
+      BackgroundJob(.established) { await FormerVoterRemoval(node: self.services).run(in: self.access) },
       BackgroundJob(.established) {
         await InitialHardening(file: self.file, storage: self.parts.storage).run(in: self.cluster)
       },

@@ -97,14 +97,17 @@ extension NodeRuntime {
   }
 
   /// Ends quickly: callers wait in the queues of the stored listeners until the next process accepts.
-  func stopForRestart() async {
-    for descriptor in await freeze().values { close(descriptor) }
+  ///
+  /// - Returns: copies of those listeners.
+  func stopForRestart() async -> [String: Int32] {
+    let descriptors = await freeze()
     // Applications need their outbound ports to answer the requests that they have.
     await proxy.closeIngress()
     await wait(atMost: ReloadLimits.restartDrain) { await workloads.areIdle }
     _ = await proxy.drain(within: ReloadLimits.keepAliveNotice)
     await wait(atMost: ReloadLimits.restartDrain) { await proxy.statistics().requestsUnderWay == 0 }
     await stopProxy()
+    return descriptors
   }
 
   /// Stops all but the proxy, and withdraws nothing. Returns copies of the stored descriptors.

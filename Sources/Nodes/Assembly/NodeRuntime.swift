@@ -37,7 +37,6 @@ actor NodeRuntime {
   nonisolated let borrowedSecrets: SecretBorrower
   nonisolated let configuration: ConfigurationClient
   nonisolated let firstConfiguration: FirstConfiguration
-  nonisolated let linkLog: LinkLog
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: SPIFFEBundleCache
   nonisolated let keySets: JWKSCache
@@ -60,7 +59,7 @@ actor NodeRuntime {
   /// Empty before the start and after the stop, since components hold the node.
   nonisolated let componentList: Mutex<[any NodeComponent]> = Mutex([])
   var tasks: [Task<Void, Never>] = []
-  /// Ends the wait of `NodeProcess` for a signal, or for one of the three values that end the process.
+  /// Ends the wait of `NodeProcess` for a signal, or for one of the values that end the process.
   nonisolated let attention: Wakeup = Wakeup()
   private(set) var isAskedToLeave = false { didSet { attention.signal() } }
   var isStopping = false
@@ -68,6 +67,8 @@ actor NodeRuntime {
   var reload = ReloadState.idle { didSet { attention.signal() } }
   /// Why this node may not go on.
   private(set) var reasonToEnd: String? { didSet { attention.signal() } }
+  /// The leader's state, with which this node starts again because its own history is another one.
+  private(set) var replacement: ControlState? { didSet { attention.signal() } }
   private(set) var outOfStep: [NodeName] = []
   /// After a change has been compiled: before that, the snapshot lacks its new services.
   private let allocationWakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -114,7 +115,6 @@ actor NodeRuntime {
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
-    linkLog = LinkLog(log)
     firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
     serving = RevisionPropagation(cluster: cluster, system: system)
     discovery = DiscoveryController(cluster: cluster)
@@ -131,7 +131,7 @@ actor NodeRuntime {
     xds = XDSServer(
       workloads: workloads, identities: identities, snapshots: snapshots, traffic: ownTraffic, nodeAddress: node.address)
     preparation.set { [weak self] in try await self?.prepareWorkloads() }
-    tasks.append(Task { [cluster, linkLog] in await Self.follow(linkEvents, cluster, linkLog) })
+    tasks.append(Task { [cluster] in await Self.follow(linkEvents, cluster, LinkLog(log)) })
   }
 
   private static func follow(_ events: AsyncStream<LinkEvent>, _ cluster: ClusterRuntime, _ log: LinkLog) async {
@@ -190,8 +190,9 @@ actor NodeRuntime {
     let clock = parts.clock
     links.onAdmission { [cluster] node, trust, authorities, ownsFirst in
       let view = cluster.view
-      return LinkAdmission(listed: listed, control: view.control, hasLeader: view.raft.leader != nil)
-        .refusal(of: node, trust: trust, authorities: authorities, ownsFirst: ownsFirst)
+      let soleVoter = view.raft.configuration.voters == [view.raft.local] ? view.raft.local : nil
+      return LinkAdmission(listed: listed, control: view.control, hasLeader: view.raft.leader != nil, soleVoter: soleVoter)
+        .denial(of: node, trust: trust, authorities: authorities, ownsFirst: ownsFirst)
     }
     links.onToken { [cluster] token, node, authorities in
       cluster.tokenJudge.answer(to: JoinTokenID(token), of: node, offering: authorities, at: clock.milliseconds())
@@ -314,6 +315,8 @@ actor NodeRuntime {
   }
 
   func askToLeave() { isAskedToLeave = true }
+
+  func restart(with state: ControlState) { replacement = state }
 
   func end(because reason: String) { reasonToEnd = reason }
 

@@ -1,6 +1,8 @@
+import Admin
 import Cluster
 import Consensus
 import Controllers
+import Inspection
 import Membership
 import MeshActors
 import Primitives
@@ -15,16 +17,27 @@ struct ClusterProblems: NodeComponent {
 
   func problems() async -> [Problem] {
     let view = node.cluster.view
-    return await ofQuorum(view) + ofMembers(view) + ofGossip(view) + ofCredentials(view)
+    let ofConsensus = ConsensusProblems(view, of: node.cluster.local).all.map(\.problem)
+    return await [view.failure.map(Self.problem)].compactMap(\.self) + ofConsensus + ofQuorum(view) + ofMembers(view)
+      + ofGossip(view) + ofCredentials(view)
+  }
+
+  private static func problem(_ fault: StorageFault) -> Problem {
+    let text = fault.sentence(about: "this node")
+    return switch fault {
+    case .full: Problem(.diskFull, text)
+    case .failed, .unreadable: Problem(.diskFailure, text)
+    case .stalled: Problem(.diskFailure, text, remedy: "repair the disk of the data directory; the node resumes by itself")
+    case .slow: Problem(.diskFailure, text, severity: .warning, remedy: "give the data directory a faster or less busy disk")
+    }
   }
 
   private func ofQuorum(_ view: ClusterView) async -> [Problem] {
     if let waiting = StartupLog.waitForFounders(in: view) {
-      let refusals = await node.linkLog.refusals(among: view.awaitedFounders)
-      return ([waiting] + refusals).map { Problem(.starting, $0, severity: .info) }
+      return [Problem(.starting, waiting, severity: .info)]
     }
     var problems: [Problem] = []
-    if !view.quorum.isReachable, view.exclusion == nil {
+    if view.lacksVoters, view.exclusion == nil {
       problems.append(Problem(.noQuorum, view.noQuorum.message, scope: .local).withoutRemedy)
     }
     if let trouble = await node.identities.trouble {
@@ -45,7 +58,6 @@ struct ClusterProblems: NodeComponent {
       let text = "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node undrain \(member.name)"
       problems.append(Problem(.draining, text))
     }
-    if let note = view.onlyVoterNote { problems.append(Problem(.singleVoter, note, scope: .local)) }
     for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
       let text = "\(member.name) and this node have no address family in common: give one of them a secondAddress"
       problems.append(Problem(.nodeUnreachable, text, severity: .warning))

@@ -28,7 +28,9 @@ struct ClusterEventLog {
     if old.raft.leader != new.raft.leader {
       log.info("Raft leader: \(new.raft.leader?.string ?? "none"), term \(new.raft.term)")
     }
-    if old.failure != new.failure, let failure = new.failure { log.error(failure) }
+    if let fault = new.failure, fault.stopsVoting != old.failure?.stopsVoting {
+      (fault.stopsVoting ? log.error : log.warning)(fault.sentence(about: "this node"))
+    }
     for line in configurationLines(new.control) { log.info(line) }
   }
 

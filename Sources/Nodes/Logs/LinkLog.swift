@@ -9,7 +9,6 @@ actor LinkLog {
     let since: ContinuousClock.Instant
     var cause: String
     var text: String
-    var isRefusal: Bool
     var said: String?
   }
 
@@ -44,15 +43,10 @@ actor LinkLog {
     case .down(let node, _, let text): log.info("link to \(node) ended: \(text)")
     case .leaving(let node, let reason): log.info("\(node) closes its link: \(reason)")
     case .refused(let rejection, _, let node, let address, let text):
-      trouble(Self.key(node, address), "\(rejection)", text, isRefusal: true)
+      trouble(Self.key(node, address), "\(rejection)", text)
     case .failed(let node, let address, let text):
       trouble(Self.key(node, address), text, node.map { "no link to \($0) at \(address): \(text)" } ?? "\(address): \(text)")
     }
-  }
-
-  /// The reasons of those nodes whose last attempt to link ended in a refusal.
-  func refusals(among nodes: [NodeName]) -> [String] {
-    nodes.compactMap { troubles[$0.string] }.filter(\.isRefusal).map(\.text)
   }
 
   /// Ports of callers change with each attempt.
@@ -60,10 +54,10 @@ actor LinkLog {
     node?.string ?? address.ip.map { "\($0)" } ?? "\(address)"
   }
 
-  private func trouble(_ key: String, _ cause: String, _ text: String, isRefusal: Bool = false) {
+  private func trouble(_ key: String, _ cause: String, _ text: String) {
     if troubles[key] == nil {
       if troubles.count >= LogLimits.linkTroublesMax { troubles = [:] }
-      troubles[key] = Trouble(since: .now, cause: cause, text: text, isRefusal: isRefusal)
+      troubles[key] = Trouble(since: .now, cause: cause, text: text)
       Task {
         try? await Task.sleep(for: Self.gracePeriod)
         say(key)
@@ -72,7 +66,6 @@ actor LinkLog {
     }
     troubles[key]?.cause = cause
     troubles[key]?.text = text
-    troubles[key]?.isRefusal = isRefusal
     if let since = troubles[key]?.since, since.duration(to: .now) >= Self.gracePeriod { say(key) }
   }
 

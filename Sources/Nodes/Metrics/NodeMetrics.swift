@@ -106,7 +106,7 @@ struct NodeMetrics {
       .gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
       .gauge(
         "mesh_storage_failed", "1 while the node cannot write its Raft log.", [],
-        [([], node.cluster.view.failure == nil ? 0 : 1)]),
+        [([], node.cluster.view.failure?.stopsVoting == true ? 1 : 0)]),
       .gauge("mesh_time_seconds", "The node's wall clock, in Unix time.", [], [([], Double(node.parts.clock.seconds))]),
     ]
   }

@@ -1,10 +1,16 @@
 import Admin
 import Cluster
 import Consensus
+import Glibc
+import Networking
 import Primitives
+import Transport
 
 /// Restores clusters from backups, and takes up clusters that have lost their quorum: on a node that does not run.
 public enum NodeRecovery {
+  /// A survivor names a leader for up to this long after that one's death.
+  private static let leaderMemorySeconds: UInt32 = 5
+
   /// A summary of a backup, or of the state restored from it.
   public struct Restored: Codable, Sendable {
     public var cluster: String
@@ -67,30 +73,86 @@ public enum NodeRecovery {
     public var lacksEntries: Bool
     /// False when nothing was written yet.
     public var isOnlyVoter: Bool
+    /// The revision that the recovery keeps.
+    public var revision: UInt64
+    /// The revisions of the other control nodes that have answered.
+    public var survivors: [String: UInt64]
+    /// Those that have not.
+    public var unanswered: [String]
+    /// A leader that a survivor hears.
+    public var leader: String?
+    public var shutOut: [String]
   }
 
-  /// Makes a node the only voter of its cluster, or, without `confirmed`, says how far its log goes.
+  private static func ask(
+    _ others: Set<NodeName>, by node: ClusterFile.Node, of file: ClusterFile, knowing state: ControlState
+  ) throws -> SurvivorSurvey.Result {
+    let node = NodePlacement(of: node, in: file).node
+    let pki = "\(file.dataDirectory(of: node))/pki"
+    let clock = WallClock.system
+    let authority = try NodeAuthority(
+      directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds, lifetime: file.certificates.authority)
+    let identity = try NodeIdentity(
+      directory: pki, authority: authority, node: node.name, now: clock.seconds, lifetime: file.certificates.node)
+    let trust = try state.trustBundle(
+      of: node.name, own: authority.certificate, trustDomain: file.trustDomain,
+      operatorRoots: OperatorRoots(in: pki).certificates)
+    let peers: [NodeName: SocketAddress] = others.reduce(into: [:]) { peers, name in
+      let host = state.nodes[name]?.address ?? file.nodes.first { $0.name == name }?.dialledAddress
+      peers[name] = host.flatMap { SocketAddress(endpoint: $0, port: file.ports.link) }
+    }
+    return try SurvivorSurvey().ask(
+      peers, as: LocalNode(node, of: file, incarnation: clock.milliseconds()), LinkCredentials(identity, authority, trust),
+      keys: MemberKeys(authority: authority.key, shared: []))
+  }
+
+  /// Makes a node the only voter of its cluster, or, without `confirmed`, says what that would keep.
   public static func recoverQuorum(
     file: ClusterFile, node: ClusterFile.Node, confirmed: Bool
   ) throws(StartFailure) -> Recovered {
     let directory = file.dataDirectory(of: node)
     guard fileExists("\(directory)/raft.initialised") else {
-      throw StartFailure("\(directory) is not the data directory of a node; run this on the host of a voter that survived")
+      throw StartFailure(
+        "\(directory) is not the data directory of a node; run this on the host of a control node that survived")
+    }
+    if let mark = Withdrawal(markedIn: directory)?.mark {
+      throw StartFailure(
+        "the cluster has shut \(node.name) out, as \(directory)/\(mark) says; to recover from it all the same, delete that file"
+      )
     }
     do {
       let cluster = file.cluster.string
-      let end = try OfflineRecovery.logEnd(directory: directory, cluster: cluster, node: node.name)
-      guard end.last.index > .zero, !end.voters.isEmpty else {
+      let (log, applied) = try OfflineRecovery.read(directory: directory, cluster: cluster, node: node.name)
+      let own = try QuorumRecovery(log: log, states: applied.map { [$0] } ?? []).newest
+      guard own.applied.index > .zero, !own.rights.isWorker(node.name) else {
         throw StartFailure(
-          """
-          \(node.name) holds no part of the Raft log: it was no voter. Take a backup of it while it runs (mesh-node backup FILE), \
-          and restore that
-          """)
+          "\(node.name) is a worker node, or has never had the cluster's state; run this on a control node that has")
       }
-      if confirmed { _ = try OfflineRecovery.becomeOnlyVoter(directory: directory, cluster: cluster, node: node.name) }
+      let others = own.trust.nodes.filter { $0 != node.name && !own.rights.isWorker($0) && own.posture(of: $0) != .gone }
+      var survey = try ask(others, by: node, of: file, knowing: own)
+      if survey.leader != nil {
+        sleep(leaderMemorySeconds)
+        survey = try ask(others, by: node, of: file, knowing: own)
+      }
+      if let refusal = survey.objection { throw StartFailure("\(node.name) cannot recover the cluster: \(refusal)") }
+      if confirmed, let leader = survey.leader {
+        throw StartFailure(
+          "\(leader) leads the cluster and has a majority, so there is nothing to recover: start \(node.name)")
+      }
+      let recovery = try QuorumRecovery(log: log, states: [own] + survey.states.values)
+      let answered = Set(survey.states.keys)
+      if confirmed {
+        try OfflineRecovery.replaceHistory(
+          by: recovery.state(of: node.name, answered: answered), directory: directory, cluster: cluster, node: node.name)
+      }
       return Recovered(
-        node: node.name.string, lastIndex: end.last.index.number, lastTerm: end.last.term.number,
-        formerVoters: end.voters.map(\.string), lacksEntries: end.lacksEntries, isOnlyVoter: confirmed)
+        node: node.name.string, lastIndex: own.applied.index.number, lastTerm: own.applied.term.number,
+        formerVoters: recovery.newest.configuration.voters.map(\.string), lacksEntries: log.healUntil != nil,
+        isOnlyVoter: confirmed,
+        revision: recovery.newest.revision.number,
+        survivors: survey.states.reduce(into: [:]) { $0[$1.key.string] = $1.value.revision.number },
+        unanswered: others.subtracting(survey.states.keys).sorted().map(\.string), leader: survey.leader?.string,
+        shutOut: recovery.formerVoters(besides: node.name, answered: answered).map(\.string))
     } catch let error as StartFailure {
       throw error
     } catch {

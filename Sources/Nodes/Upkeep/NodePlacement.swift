@@ -69,14 +69,6 @@ struct NodePlacement: Sendable {
     return nil
   }
 
-  /// Starts this program again in this process, which has stopped its node: every listener depends on the address.
-  static func startAgain(_ command: [String]) throws(StartFailure) {
-    // The descriptors that systemd passed at the first start are closed by now.
-    unsetenv("LISTEN_PID")
-    if let program = command.first { execvp(program, command.map { strdup($0) } + [nil]) }
-    throw StartFailure("the host has another address, and the node could not start itself again: \(SystemError.text(errno))")
-  }
-
   private var present: ClusterFile.Node {
     var next = written
     next.address = place(written.address, now: node.address)

@@ -37,6 +37,8 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
   case progress = 21
   /// Offers to close a link that is not used, or agrees to that.
   case unused = 22
+  /// The leader's view of the members, and their answers.
+  case rollCall = 23
 
   /// A remote call.
   case request = 32
@@ -68,7 +70,7 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
     case .raft: 4 << 20
     case .membership: 65_536
     case .registry: 4 << 20
-    case .lease: 65_536
+    case .lease, .rollCall: 65_536
     case .catchUp: 32 << 20
     case .progress: 1 << 20
     case .unused: 0
@@ -130,7 +132,7 @@ public struct Frame: Hashable, Sendable {
   /// Whether the receiver may reply to this frame. No reply is expected to an answer or a notice.
   var mayBeAnswered: Bool {
     switch kind {
-    case .pong, .reply, .goodbye, .progress, .unused: false
+    case .pong, .reply, .goodbye, .progress, .unused, .rollCall: false
     case .catchUp: lane == .bulk
     default: true
     }

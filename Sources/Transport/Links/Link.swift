@@ -89,6 +89,8 @@ final class Link: EventHandler, TurnHandler {
   }
 
   var isOutbound: Bool { dialled != nil }
+  /// The node whose Hello this side has accepted, while the handshake is not finished.
+  var greeted: NodeName? { handshake?.peer?.node }
   /// The present time by the wall clock as it was set when this link began.
   var wallSeconds: UInt64? { local.wallSeconds() }
   var isEstablished: Bool { phase == .established }

@@ -82,7 +82,8 @@ extension LinkDriver {
     let failures = with(node) { $0.failures }
     // A node replaces a certificate that is out of date within a second, and a clock may be corrected at any moment.
     let isLasting = refusal != nil && refusal != .untrustedCertificate
-    let delay = isLasting ? LinkLimits.redialRefused : Self.redialDelay(failures: failures)
+    let pause = refusal == .nameInUse ? LinkLimits.redialForName : LinkLimits.redialRefused
+    let delay = isLasting ? pause : Self.redialDelay(failures: failures)
     scheduleDial(node, after: random.jittered(delay + gracePeriod() / 4))
   }
 

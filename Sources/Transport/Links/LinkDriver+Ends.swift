@@ -69,9 +69,11 @@ extension LinkDriver {
         .refused(
           refusal.code, byPeer: false, node: refusal.node, address: address, text: "\(who) was refused: \(refusal.here)"))
     case .refusedByPeer(let code, let words):
-      let who = link.dialled.map { "\(address) (\($0))" } ?? "\(address)"
+      // These two nodes may not dial each other the other way round.
+      let node = link.dialled ?? (code == .copy || code == .formerVoter ? link.greeted : nil)
+      let who = node.map { "\(address) (\($0))" } ?? "\(address)"
       events(
-        .refused(code, byPeer: true, node: link.dialled, address: address, text: "\(who) refused this node: \(words)"))
+        .refused(code, byPeer: true, node: node, address: address, text: "\(who) refused this node: \(words)"))
     case .failed, .goodbye: return
     }
   }

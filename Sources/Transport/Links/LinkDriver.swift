@@ -16,6 +16,8 @@ final class LinkDriver: LinkOwner {
   /// Tells this node's cluster from others of the same name, once it is known.
   var clusterID: ClusterID?
   var memberKeys: MemberKeys?
+  /// The answer to every peer, once this node has given up its name.
+  private var withdrawal: LinkDenial?
   /// This node is a member: the token that it came with is shown no more, and makes it believe nobody.
   var isTokenRetired = false
   /// Nil where this node keeps all its links.
@@ -46,9 +48,11 @@ final class LinkDriver: LinkOwner {
     var replacementAt: Instant?
     var failures = 0
     var lastFailure = ""
-    var incarnation: UInt64 = 0
+    var claim: NameClaim = NameClaim()
     /// The peer's wall clock differed from this node's when the last link was opened.
     var clockDiffers = false
+
+    var all: [Link] { (link.map { [$0] } ?? []) + retired }
   }
 
   init(
@@ -116,14 +120,11 @@ final class LinkDriver: LinkOwner {
   // MARK: Links
 
   func admit(_ peer: LinkHandshake.Peer, on link: Link) -> LinkHandshake.Refusal? {
-    if let known = peers[peer.node]?.incarnation, peer.incarnation < known {
-      return LinkHandshake.Refusal(
-        code: .staleIncarnation, node: peer.node,
-        here: "its incarnation \(peer.incarnation) is older than \(known), which was seen before",
-        there: "incarnation \(peer.incarnation) is older than \(known); another process runs under this name")
+    if let withdrawal {
+      return LinkHandshake.Refusal(code: withdrawal.code, node: peer.node, here: withdrawal.text, there: withdrawal.text)
     }
-    if let known = peers[peer.node]?.link, let alive = known.peer, alive.incarnation != peer.incarnation,
-      known.address.ip != link.address.ip,
+    if let state = peers[peer.node], let known = state.link,
+      !state.claim.yields(to: peer.incarnation, isAtHoldersAddress: known.address.ip == link.address.ip),
       (known.channel?.keepalive.silence(at: loop.now) ?? .zero) < LinkLimits.aliveWindow
     {
       // Should it have gone without a word, that is known when the newcomer comes again.
@@ -137,10 +138,22 @@ final class LinkDriver: LinkOwner {
       return LinkHandshake.Refusal(
         code: .overloaded, node: peer.node, here: "\(LinkLimits.peersMax) peers are known", there: "it knows too many peers")
     }
-    guard let judge = shared.handlers.withLock({ $0.admission }),
-      let words = judge(peer.node, peer.trust, peer.authorities, peer.ownsAuthority)
-    else { return nil }
-    return LinkHandshake.Refusal(code: .declined, node: peer.node, here: words, there: words)
+    return denial(of: peer).map { LinkHandshake.Refusal(code: $0.code, node: peer.node, here: $0.text, there: $0.text) }
+  }
+
+  private func denial(of peer: LinkHandshake.Peer) -> LinkDenial? {
+    shared.handlers.withLock { $0.admission }?(peer.node, peer.trust, peer.authorities, peer.ownsAuthority)
+  }
+
+  func judgeAgain(_ nodes: Set<NodeName>) {
+    for link in nodes.flatMap({ peers[$0]?.all ?? [] }) {
+      if let peer = link.peer, peer.trust == .joinSecret, let denial = denial(of: peer) { link.close(.goodbye(denial.text)) }
+    }
+  }
+
+  func withdraw(_ denial: LinkDenial) {
+    withdrawal = denial
+    for link in peers.values.flatMap(\.all) { link.close(.goodbye(denial.text)) }
   }
 
   func established(_ link: Link, _ peer: LinkHandshake.Peer) {
@@ -153,7 +166,7 @@ final class LinkDriver: LinkOwner {
       peerLinks.redialAt = nil
       peerLinks.failures = 0
       peerLinks.lastFailure = ""
-      peerLinks.incarnation = max(peerLinks.incarnation, peer.incarnation)
+      peerLinks.claim.grant(to: peer.incarnation)
     }
     if peer.trust == .joinSecret {
       for authority in peer.authorities {
@@ -306,7 +319,7 @@ final class LinkDriver: LinkOwner {
     replaceLinksOfEarlierClock()
     for (node, peer) in peers where peer.link != nil || !peer.retired.isEmpty {
       if let link = peer.link, link.isEstablished { offerToClose(link, with: node) }
-      for link in [peer.link].compactMap({ $0 }) + peer.retired where link.isEstablished {
+      for link in peer.all where link.isEstablished {
         if !stalled, let end = complaint(about: link, unixSeconds, allowed) {
           link.finish(end)
         } else if link.channel?.keepalive.isDue(at: loop.now, isDialler: link.isOutbound, gracePeriod: allowed) == true {
@@ -349,7 +362,7 @@ final class LinkDriver: LinkOwner {
     // A peer that did not know it either when the link was made says it on the next one.
     replaceLinks { _, link in link.peer?.clusterID == nil }
     for peer in peers.values {
-      for link in [peer.link].compactMap({ $0 }) + peer.retired where link.peer?.clusterID.map({ $0 != cluster }) == true {
+      for link in peer.all where link.peer?.clusterID.map({ $0 != cluster }) == true {
         link.close(.goodbye("it belongs to another cluster of this name"))
       }
     }
@@ -361,11 +374,10 @@ final class LinkDriver: LinkOwner {
       peer.isWanted = false
       loop.cancel(peer.redial)
       peer.redialAt = nil
-      // The next node of its name may have a clock that is behind this one's.
-      peer.incarnation = 0
+      peer.claim = NameClaim()
     }
     peer.dial?.finish(.goodbye(reason))
-    for link in [peer.link].compactMap({ $0 }) + peer.retired { link.close(.goodbye(reason)) }
+    for link in peer.all { link.close(.goodbye(reason)) }
   }
 
   func close(_ reason: String, then done: @escaping () -> Void) {
@@ -379,7 +391,7 @@ final class LinkDriver: LinkOwner {
     for peer in peers.values {
       loop.cancel(peer.redial)
       peer.dial?.finish(.goodbye(reason))
-      for link in [peer.link].compactMap({ $0 }) + peer.retired {
+      for link in peer.all {
         link.write(Frame(kind: .goodbye, lane: .urgent, body: notice))
         link.close(.goodbye(reason))
       }

@@ -7,7 +7,7 @@ public struct LocalNode: Hashable, Sendable {
   public var name: NodeName
   /// The cluster's name; a link to a node of another cluster is refused.
   public var cluster: DNSLabel
-  /// Grows with every start of the process; a peer with an older one than was seen is refused.
+  /// Another one with every start of the process.
   public var incarnation: UInt64
   public var trustDomain: String
   /// Where links are accepted, and the address links are dialled from.
@@ -51,12 +51,34 @@ public enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
   case joinSecretMissing = 7
   case selfConnection = 8
   case nameInUse = 9
+  /// From nodes of version 0.3, which let the later start win.
   case staleIncarnation = 10
   /// The cluster declined the node: removed, or its name belongs to another authority.
   case declined = 11
   case overloaded = 12
   /// The join token is unknown, expired, used up, or was not proved.
   case tokenRefused = 13
+  /// The node was a voter before the cluster was recovered without it.
+  case formerVoter = 14
+  /// The refusing node knows that it is a copy of a member, and takes no link.
+  case copy = 15
+
+  /// Whether it says that the refused node is no member.
+  public var deniesMembership: Bool {
+    [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .staleIncarnation, .declined, .tokenRefused, .formerVoter].contains(
+      self)
+  }
+}
+
+/// The refusal of a peer that has proved who it is. Both sides read the text.
+public struct LinkDenial: Hashable, Sendable {
+  public let code: LinkRejection
+  public let text: String
+
+  public init(_ code: LinkRejection, _ text: String) {
+    self.code = code
+    self.text = text
+  }
 }
 
 /// The state of the peer by a link's end.

@@ -82,7 +82,7 @@ struct LinkHandshake {
 
   private let local: Local
   private let channel: Channel
-  private var peer: Peer?
+  private(set) var peer: Peer?
   private var isWelcome = false
   private var welcomeProof: [UInt8] = []
   private var isOver = false
@@ -134,7 +134,7 @@ struct LinkHandshake {
       isOver = true
       guard let notice = try? LinkNotice(parsing: frame.body) else { return [.fail("it sent a refusal that cannot be read")] }
       let code = LinkRejection(rawValue: notice.code) ?? .declined
-      let isVerdict = [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .declined, .tokenRefused].contains(code)
+      let isVerdict = code.deniesMembership || code == .copy
       return [.refused(isVerdict && mayBeImpostor ? .untrustedCertificate : code, notice.text)]
     default:
       isOver = true

@@ -99,6 +99,8 @@ public enum LinkLimits {
   public static let redial = Backoff(from: .milliseconds(50), upTo: .seconds(2))
   /// The wait after the peer refused us: only a person or a new certificate changes that.
   public static let redialRefused: Duration = .seconds(10)
+  /// The same where another process has the name. Even half of it is longer than `aliveWindow`, so a second refusal shows that it lives.
+  static let redialForName: Duration = .seconds(4)
   /// A goodbye that the peer has not read.
   public static let goodbyeTimeout: Duration = .seconds(1)
 }

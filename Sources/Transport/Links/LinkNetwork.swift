@@ -33,9 +33,9 @@ public final class LinkNetwork: FrameCarrier {
 
   public var localNode: NodeName { local.name }
 
-  /// Asked, on the loop, about each peer that is otherwise accepted: a sentence refuses it. Set before `listen`.
+  /// Asked, on the loop, about each peer that is otherwise accepted. Set before `listen`.
   public func onAdmission(
-    _ judge: @escaping @Sendable (NodeName, LinkTrust, _ authorities: [[UInt8]], _ ownsFirst: Bool) -> String?
+    _ judge: @escaping @Sendable (NodeName, LinkTrust, _ authorities: [[UInt8]], _ ownsFirst: Bool) -> LinkDenial?
   ) {
     shared.handlers.withLock { $0.admission = judge }
   }
@@ -139,6 +139,12 @@ public final class LinkNetwork: FrameCarrier {
     shared.handlers.withLock { $0.closed.append(handler) }
   }
 
+  /// Asks `onAdmission` again about those of these nodes that the join secret alone has let in, and ends the links that it denies.
+  public func judgeAgain(_ nodes: Set<NodeName>) { loop.post { [driver] in driver.value.judgeAgain(nodes) } }
+
+  /// Ends all links, and refuses every peer from now on. It goes on dialling, so that the peers learn why.
+  public func withdraw(_ denial: LinkDenial) { loop.post { [driver] in driver.value.withdraw(denial) } }
+
   /// Ends the links with a node that the cluster no longer wants.
   public func disconnect(_ node: NodeName, reason: String) {
     loop.post { [driver] in driver.value.disconnect(node, reason) }
@@ -167,7 +173,7 @@ final class SharedLinks: Sendable {
     var frames: [FrameKind: @Sendable (LinkPeer, Frame) -> Void] = [:]
     var closed: [@Sendable (LinkPeer, String) -> Void] = []
     var token: LinkTokenJudge?
-    var admission: (@Sendable (NodeName, LinkTrust, [[UInt8]], Bool) -> String?)?
+    var admission: (@Sendable (NodeName, LinkTrust, [[UInt8]], Bool) -> LinkDenial?)?
   }
   private struct State {
     var addresses: [NodeName: SocketAddress] = [:]

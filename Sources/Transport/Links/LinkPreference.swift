@@ -22,7 +22,7 @@ enum LinkPreference {
   static let simultaneous: Duration = .seconds(10)
 
   static func choose(existing: Candidate, new: Candidate, local: NodeName, peer: NodeName) -> Choice {
-    if new.incarnation > existing.incarnation { return .drop }
+    if new.incarnation != existing.incarnation { return .drop }
     if existing.dialler == new.dialler { return .replace }
     if new.isReplacement, !existing.isReplacement { return .replace }
     if existing.isReplacement, !new.isReplacement { return .keep }

@@ -48,8 +48,18 @@ enum NetworkChecks {
         [ports.mesh, ports.link].compactMap { SocketAddress(endpoint: peer.address, port: $0) }.map(ConnectionAttempt.init)
       }
       let deadline = ContinuousClock.now + CheckLimits.connectTimeout
-      return zip(batch, attempts).map { peer, attempts in
-        guard let failure = attempts.compactMap({ $0.finish(by: deadline) }).first else {
+      let failures = attempts.map { $0.compactMap { $0.finish(by: deadline) }.first }
+      let reached = zip(batch, failures).compactMap { $1 == nil ? SocketAddress(endpoint: $0.address, port: ports.link) : nil }
+      let losing = PacketSizeProbe.losing(among: reached, within: CheckLimits.connectTimeout)
+      return zip(batch, failures).map { peer, failure in
+        if losing.contains(where: { $0 == SocketAddress(endpoint: peer.address, port: ports.link) }) {
+          return CheckResult(
+            area: .peers, outcome: severity,
+            finding: "\(peer.name) at \(peer.address) accepts connections, but large packets to it are lost",
+            consequence: "longer requests, responses and changes hang",
+            remedy: "lower the MTU of both hosts to that of the path, or let ICMP pass between them")
+        }
+        guard let failure else {
           return .ok(.peers, "\(peer.name) at \(peer.address) accepts TCP on \(ports.mesh) and \(ports.link)")
         }
         return CheckResult(

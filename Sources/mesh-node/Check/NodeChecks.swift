@@ -26,7 +26,8 @@ enum NodeChecks {
     var results = [readiness(status), leader(status), version(status), mask.map(capabilities)].compactMap(\.self)
     results += movingAddresses(status, capabilities: mask) + replacedProcesses(status)
     results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
-    results += membership(others) + versions(of: others, comparedTo: status.version, client)
+    results +=
+      membership(others, hasQuorum: status.consensus.leader != nil) + versions(of: others, comparedTo: status.version, client)
     return ProblemChecks.addingMesh(to: ClusterChecks.added(to: results, client, status), client, status)
       + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
@@ -38,15 +39,20 @@ enum NodeChecks {
 
   private static func leader(_ status: NodeStatus) -> CheckResult {
     let voters = status.consensus.voters.joined(separator: ", ")
-    if let leader = status.consensus.leader { return .ok(.node, "\(leader) leads the voters \(voters)") }
+    let problems = ProblemChecks.problems(of: status)
+    let outage = problems.first { $0.code == .noQuorum }
+    if let leader = status.consensus.leader, outage == nil { return .ok(.node, "\(leader) leads the voters \(voters)") }
+    let refusal = problems.first { $0.code == .nodeRefused }
     if let awaited = status.waitingFor?.joined(separator: ", ") {
       return .error(
         .node, "the cluster has not begun", why: "its first election needs all of the voters \(voters)",
-        fix: "start \(awaited); where a node runs already, look at its log")
+        fix: refusal == nil ? "start \(awaited); where a node runs already, look at its log" : "see the refusal below")
     }
+    // A problem without a remedy of its own is that of missing voters.
+    let remedy = outage.map { $0.remedy == nil && refusal == nil ? $0.code.entry.remedy : "see the findings below" }
     return .error(
-      .node, "the voters have no leader", why: "nothing can be changed, and no certificate renewed",
-      fix: "start a majority of the voters \(voters)")
+      .node, "this node reaches no leader that has a majority of the voters \(voters)", why: "nothing can be changed here",
+      fix: remedy ?? "wait a few seconds for the election")
   }
 
   private static func version(_ status: NodeStatus) -> CheckResult? {
@@ -142,12 +148,12 @@ enum NodeChecks {
     }
   }
 
-  private static func membership(_ members: [MemberInfo]) -> [CheckResult] {
-    members.filter { $0.state != "alive" && $0.state != MemberInfo.unseen }.map { member in
+  private static func membership(_ members: [MemberInfo], hasQuorum: Bool) -> [CheckResult] {
+    members.filter { $0.state != "alive" && $0.state != MemberInfo.unseen && $0.health?.refusal == nil }.map { member in
       CheckResult.warning(
         .peers, "the state of \(member.name) is '\(member.shownState)'",
         why: member.state == "left" ? "its workloads get no requests" : "its workloads are called only when no others are left",
-        fix: "run mesh-node check there; when it is gone for good: mesh-node forget \(member.name)"
+        fix: "run mesh-node check there" + (hasQuorum ? "; when it is gone for good: mesh-node forget \(member.name)" : "")
       ).coded(.nodeDown)
     }
   }

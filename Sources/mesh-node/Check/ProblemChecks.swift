@@ -37,7 +37,8 @@ enum ProblemChecks {
   static func addingMesh(to results: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
     // A worker node reads no reports of others.
     guard status.nodeClass != "worker", let problems = try? client.call(AdminAPI.traffic).problems else { return results }
-    let foundHere = Set([Problem.Code.noQuorum, .nodeDown, .singleVoter, .openGuard].map(\.rawValue))
+    let foundHere = Set(
+      [Problem.Code.noQuorum, .nodeDown, .nodeRefused, .nodeLagging, .singleVoter, .openGuard].map(\.rawValue))
     let lacking = problems.filter { problem in
       guard let code = problem.code else { return false }
       return !results.contains { $0.code == code && (foundHere.contains(code) || problem.message.hasSuffix($0.finding)) }

@@ -15,6 +15,7 @@ extension Command {
         maintenance: its host is in maintenance; JSON and YAML have the field maintenance beside the state
         left: it has left the cluster, and is being removed
         unseen: it is expected, but has not been seen since this node started; JSON and YAML have it only with --state unseen
+        refused, cut-off, lagging, diverged, disk-fault: it runs, and top says what is wrong; JSON and YAML have health.trouble
 
       A narrow terminal gets fewer columns; -o wide shows all, and adds each node's incarnation. Nodes are sorted by name; for
       the next page, give the last name to --after.
@@ -39,6 +40,7 @@ extension MemberInfo {
   fileprivate var withoutAge: MemberInfo {
     var member = self
     member.since = 0
+    member.health = health?.steady
     return member
   }
 }

@@ -35,14 +35,12 @@ extension Command {
   static let recoverQuorum = Command(
     "recover-quorum", .operate, scope: .node, summary: "recover after a majority of the voters is lost for good",
     discussion: """
-      This is the last resort. Without --yes, it shows where this node's Raft log ends and changes nothing. Run it on every
-      surviving voter, and choose the one with the highest term, then the highest index. With --yes, that node becomes the
-      only voter. It must be stopped.
+      This is the last resort. Stop one control node that has survived, leave the others running, and run it there. It asks
+      them for their states and takes the newest. Without --yes, it shows what it would keep and changes nothing.
 
-      Committed changes that this node never received are lost. Uncommitted changes that it did receive take effect.
-
-      Afterwards, start this node and remove the lost ones with mesh-node forget. New nodes become voters automatically. Never
-      start a lost voter with its old data directory, because it would continue without this node.
+      With --yes, this node becomes the only voter; start it afterwards. The cluster forgets the voters that did not
+      answer, and refuses their data directories. Changes that no surviving control node has are lost.
+      Uncommitted changes in this node's Raft log take effect.
       """,
     examples: ["sudo mesh-node recover-quorum", "sudo mesh-node recover-quorum --yes"],
     options: [.flag("yes", "make this node the only voter")]
@@ -58,10 +56,15 @@ extension Command {
           "\(result.node): the Raft log ends at term \(result.lastTerm), index \(result.lastIndex); voters \(voters)"
         ]
         if result.lacksEntries { lines.append("its disk has lost entries: prefer another survivor") }
-        let others = result.formerVoters.filter { $0 != result.node }
+        lines += result.survivors.sorted { $0.key < $1.key }.map { "\($0.key) runs, and has revision \($0.value)" }
+        if !result.unanswered.isEmpty {
+          lines.append("no answer from \(result.unanswered.joined(separator: ", ")): changes that only they have are lost")
+        }
+        if let leader = result.leader { return lines + ["\(leader) leads and has a majority, so there is nothing to recover"] }
+        lines.append("the recovery keeps revision \(result.revision)")
+        lines += result.shutOut.map { "it shuts \($0) out, which can come back only as a new node" }
         if result.isOnlyVoter {
           lines.append("\(result.node) is the only voter now; next: mesh-node start --node \(result.node)")
-          lines += others.map { "then: mesh-node forget \($0); it must not start again with its old data directory" }
         } else {
           lines.append("nothing was changed; to make it the only voter: mesh-node recover-quorum --node \(result.node) --yes")
         }

@@ -4,6 +4,7 @@ import Glibc
 import Networking
 import Nodes
 import Primitives
+import Problems
 
 /// Making a host with the package a node.
 extension Command {
@@ -122,6 +123,9 @@ extension Command {
     try show(status, as: arguments.format) { status in
       let grant = status.allow.map { " as a worker node for \($0.joined(separator: ", "))" } ?? ""
       return ["node \(status.node) at \(status.address) has joined the cluster \(status.cluster)" + grant]
+    }
+    if status.allow == nil, status.members.alive == 2, status.problems?.contains(where: { $0.code == .singleVoter }) == true {
+      Terminal.errorLine("two hosts have one voter: add a third host to survive the loss of one")
     }
     if let problem = try await service.reachabilityProblem() { Terminal.errorLine("warning: \(Terminal.clean(problem))") }
     return .done

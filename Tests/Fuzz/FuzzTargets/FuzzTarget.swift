@@ -43,6 +43,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case progress
   case raft
   case catchUp = "catch-up"
+  case rollCall = "roll-call"
   case controlCommands = "control-commands"
   case controlState = "control-state"
   case linkHandshake = "link-handshake"
@@ -126,6 +127,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .progress: fuzzProgress(bytes)
     case .raft: fuzzRaft(bytes)
     case .catchUp: fuzzCatchUp(bytes)
+    case .rollCall: fuzzRollCall(bytes)
     case .controlCommands: fuzzControlCommands(bytes)
     case .controlState: fuzzControlState(bytes)
     case .linkHandshake: fuzzLinkHandshake(bytes)

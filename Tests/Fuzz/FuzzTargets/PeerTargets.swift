@@ -135,6 +135,38 @@ func fuzzCatchUp(_ bytes: [UInt8]) {
   }
 }
 
+/// A leader and a follower of the sender take each message.
+func fuzzRollCall(_ bytes: [UInt8]) {
+  var raft = Raft(
+    local: local, cluster: ClusterTag(clusterName: "fuzz"), recovered: RecoveredState(),
+    configuration: ClusterConfiguration(voters: [local]), seed: 1, now: .zero)
+  let following = raft.status.following(leader: peer, configuration: ClusterConfiguration(voters: [local, peer, third]))
+  var election: [RaftEffect] = []
+  raft.handle(.tick, at: time(0), into: &election)
+  var state = ControlState()
+  for case .apply(let entries) in election {
+    for entry in entries { _ = try? state.apply(entry) }
+  }
+  let report = MemberReport(head: state.head, revisionServed: 0, sync: .zero, fault: nil)
+  for status in [raft.status, following] {
+    let situation = RollCall.Situation(
+      raft: status, state: state, recent: RecentEntries(after: state.head), report: report, live: [peer, third])
+    var core = RollCall(at: time(0))
+    var effects: [RollCall.Effect] = []
+    for (step, text) in bytes.messages.enumerated() {
+      guard let message = try? RollCallMessage(decoding: text) else { continue }
+      promise((try? RollCallMessage(decoding: message.encoded())) == message, "a message that is written can be read")
+      for input in [.tick, .received(message, from: peer), RollCall.Input.tick] {
+        core.handle(input, in: situation, at: time(step), into: &effects)
+      }
+      _ = core.health(in: situation, at: time(step))
+    }
+    for case .send(let message, _) in effects {
+      promise((try? RollCallMessage(decoding: message.encoded())) != nil, "what is passed on can be read")
+    }
+  }
+}
+
 func fuzzControlCommands(_ bytes: [UInt8]) {
   var state = ControlState()
   apply(bytes.messages, to: &state)

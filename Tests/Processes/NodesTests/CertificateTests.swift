@@ -47,6 +47,9 @@ extension ProcessTests {
       let details = try cluster.run("details", on: "n2", port: 9080)
       try cluster.waitUntilServed("/details/0", through: "n1")
       for node in ["n1", "n3"] { try cluster.process(node).signal(SIGSTOP) }
+      // Until then n2 may sign for itself, also after a certificate has ended.
+      let lastAuthorityEnds = ContinuousClock.now + .seconds(12)
+      try eventually("the CA that the others know to end") { ContinuousClock.now > lastAuthorityEnds }
 
       try eventually("n2 to be not ready") {
         let status = try cluster.status("n2")

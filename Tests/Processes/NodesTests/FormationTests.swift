@@ -20,7 +20,7 @@ extension ProcessTests {
       let refused = try cluster.start("n3", file: "\(stranger)/cluster.json")
 
       // Both sides find out at the same time, so each says so in its own log.
-      let cause = /was refused: its join secret is not this node's|join secret does not match/
+      let cause = /(?:was|is) refused: its join secret is not this node's|join secret does not match/
       for (node, others) in [("n1", /n3 at/), ("n2", /n3 at/), ("n3", /n[12]\)? at|\(n[12]\)/)] {
         try eventually("\(node) to name the secret as the cause") {
           cluster.log(node).split(separator: "\n").contains { $0.contains(cause) && $0.contains(others) }

@@ -68,7 +68,7 @@ extension ProcessTests {
       }
       let look = try output(["recover-quorum"], cluster)
       #expect(look.contains("nothing was changed") && look.contains("voters n1, n2, n3"), "\(look)")
-      #expect(try cluster.command(["recover-quorum"], node: "n2").errors.contains("voter that survived"))
+      #expect(try cluster.command(["recover-quorum"], node: "n2").errors.contains("control node that survived"))
       #expect(try output(["recover-quorum", "--yes"], cluster).contains("only voter now"))
       try cluster.start("n1")
       try waitUntilWritable(cluster, "n1")

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 
 from fault_lab import APP_PORT, OK, TO_APP, FaultLab, answering, route, with_status
 from guard_lab import api_gateway, login, made, oidc, target
+from machines import Machines
 from mesh import eventually
 from objects import GATEWAY, document, mesh_config
 
@@ -633,6 +634,44 @@ def drain_is_forgotten(lab: FaultLab) -> Steps:
     lab.command("undrain", "n2")
 
 
+@fault("node_refused", "n2 runs at .* another certificate authority", "mesh-node forget n2", nodes=3)
+def data_directory_is_wiped(lab: FaultLab) -> Steps:
+    lab.kill("n2")
+    shutil.rmtree(Machines(lab).data("n2"))
+    lab.start_node("n2")
+    yield
+    lab.command("forget", "n2")
+
+
+@fault("node_lagging", "n4 runs, but cannot reach the leader", "mesh-node check", nodes=5)
+def firewall_closes_the_links_of_a_node(lab: FaultLab) -> Steps:
+    address = lab.addresses["n4"]
+    with dropping(f"ip daddr {address} tcp dport 15010 drop; ip saddr {address} tcp dport 15010"):
+        yield
+
+
+@fault("history_lost", "On node n2, .* the cluster has lost revision .*outside", "objects.yaml, and then remove", nodes=2)
+def only_voter_is_rolled_back(lab: FaultLab) -> Steps:
+    machines = Machines(lab)
+    machines.snapshot("n1")
+    lab.apply(outside("later.test", 9003, resolution="DNS"))
+    lab.kill("n1")
+    machines.roll_back("n1")
+    lab.restart("n1")
+    yield
+    shutil.rmtree(machines.data("n2") / "lost-history")
+
+
+@fault("disk_failure", "On node n2, the disk of this node has not finished a write", "repair the disk", nodes=3, is_open=False)
+def disk_stalls(lab: FaultLab) -> Steps:
+    machines = Machines(lab)
+    lab.prefixes["n2"] = machines.with_faulty_disk("n2")
+    lab.open()
+    machines.set_disk("stall", "n2")
+    yield
+    machines.set_disk(None, "n2")
+
+
 @fault("gossip_failure", "gossip by UDP gets no answer", "open UDP 15010", nodes=3)
 def firewall_drops_gossip(lab: FaultLab) -> Steps:
     with dropping("udp dport 15010"):
@@ -684,8 +723,10 @@ def node_is_shut_out(lab: FaultLab) -> Steps:
     lab.spawn("n2", lab.command_line("n2", "start", "--token", lab.command("token", "create").strip()))
 
 
-@fault("credentials_missing", "worker node uses the Secret shop/tls", "mesh-node grant w1")
+@fault("credentials_missing", "worker node uses the Secret shop/tls", "mesh-node grant w1", is_open=False)
 def worker_node_lacks_a_grant(lab: FaultLab) -> Steps:
+    lab.configure(voters=1)
+    lab.open()
     token = lab.command("token", "create", "--worker", "--allow", "shop/cart").strip()
     os.mkdir(folder := f"{lab.directory}/w1")
     lab.addresses["w1"] = lab.address.rsplit(".", 1)[0] + ".9"

@@ -49,6 +49,8 @@ class Mesh:
         file = {
             "cluster": "clients",
             "config": ["seed"],
+            # Two nodes have one voter, which is a warning unless it is meant.
+            **({"voters": 1} if nodes == 2 else {}),
             "nodes": [
                 {"name": name, "address": address, "locality": f"local/{name}", "gateway": name in gateways}
                 for name, address in self.addresses.items()

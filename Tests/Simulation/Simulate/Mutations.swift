@@ -11,6 +11,8 @@
       case nodes, lostDisks, handovers
       /// Servers of one log whose leaders come and go.
       case storm
+      /// Whole nodes under the faults of real machines.
+      case machines
     }
 
     static func named(_ name: String) -> Mutation? { Mutation.allCases.first { "\($0)" == name } }
@@ -47,6 +49,7 @@
       case .nodes: NodeRun(seed: seed).violations
       case .lostDisks: NodeRun(seed: seed, operators: .lostDisks).violations
       case .handovers: NodeRun(seed: seed, operators: .handovers).violations
+      case .machines: MachineRun(seed: seed).violations
       case .storm: RaftRun(seed: seed).violations
       }
     }
@@ -60,7 +63,7 @@
   extension Mutation {
     private static let consensus: Set<String> = [
       "election safety", "leader completeness", "state-machine safety", "log matching", "linearizable writes",
-      "linearizable reads", "one holder an epoch", "no failure",
+      "linearizable reads", "one holder an epoch", "no failure", "one history",
     ]
     private static let roles: Set<String> = ["one actor a role", "one holder an epoch"]
 
@@ -76,6 +79,9 @@
       case .believeRows: ["rows are their owners'"]
       case .takeOlderRows: ["rows never go back"]
       case .neverRefute, .neverPull, .keepVoters: ["convergence"]
+      case .noHashForVoters: ["no silent difference"]
+      case .quorumByGossip: ["no silent outage"]
+      case .fixedElectionTimeout: ["healing"]
       }
     }
 
@@ -86,6 +92,7 @@
         .storm
       case .beginAnew: .lostDisks
       case .actAfterHandingOver: .handovers
+      case .noHashForVoters, .quorumByGossip, .fixedElectionTimeout: .machines
       default: .nodes
       }
     }
@@ -107,6 +114,8 @@
       case .actWithoutLease, .actAfterHandingOver: 3
       case .neverRefute: 4
       case .keepVoters: 25
+      case .noHashForVoters: 16
+      case .fixedElectionTimeout: 5
       default: nil
       }
     }

@@ -18,7 +18,7 @@ struct Simulate {
     let numbers = words.compactMap { parseDecimal($0.utf8) }
     #if MUTATIONS
       if words.first == "mutations" { exit(Mutations.areCaught(words.dropFirst().first) ? 0 : 1) }
-      if let name = words.dropFirst(2).first { Mutation.active = Mutations.named(name) }
+      if let name = words.dropFirst(2).last { Mutation.active = Mutations.named(name) }
     #endif
     if words.first == "scale", let size = numbers.first {
       Scale.report(Int(clamping: size), seconds: numbers.count > 1 ? Int(clamping: numbers[1]) : 10)
@@ -42,6 +42,9 @@ struct Simulate {
     if words.first == "releases", let count = numbers.first, count > 0 {
       exit(Releases.pass(count, from: numbers.count > 1 ? numbers[1] : UInt64.random(in: 1...(1 << 40))) ? 0 : 1)
     }
+    if words.first == "machines", let count = numbers.first, count > 0 {
+      exit(Machines.pass(count, from: numbers.count > 1 ? numbers[1] : UInt64.random(in: 1...(1 << 40))) ? 0 : 1)
+    }
     if words.first == "operator", let count = numbers.first, count > 0 {
       exit(operate(count, from: numbers.count > 1 ? numbers[1] : UInt64.random(in: 1...(1 << 40))) ? 0 : 1)
     }
@@ -49,7 +52,7 @@ struct Simulate {
       say(
         "usage: simulate SEEDS [FIRST] | simulate seed SEED | simulate raft SEEDS [FIRST] | simulate scale NODES | "
           + "simulate costs NODES [CORES] [ITEM=MICROSECONDS ...] | simulate fan-out NODES | "
-          + "simulate operator|releases SEEDS [FIRST]"
+          + "simulate machines|operator|releases SEEDS [FIRST]"
       )
       exit(2)
     }

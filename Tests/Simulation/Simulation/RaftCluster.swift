@@ -371,7 +371,7 @@ public struct RaftCluster {
       if let floor = reads.removeValue(forKey: token), read < floor {
         checker.note("linearizable reads", "\(name) reads at \(read) what was decided up to \(floor)")
       }
-    case .failed(let failure): checker.note("no failure", "\(name): \(failure)")
+    case .diverged(let leader): checker.note("no failure", "\(name) has diverged from \(leader)")
     case .accepted, .rejected, .leaderChanged, .configurationChanged: break
     }
   }
@@ -397,7 +397,7 @@ public struct RaftCluster {
     servers[index].process?.isWriting = false
     servers[index].process?.effects = []
     feedAssignment(.steppedDown, to: index)
-    feed(.storageFull, to: index)
+    feed(.withdraw, to: index)
     queue.add(.room(index, life: servers[index].life), at: now + generator.duration(in: faults.outage))
   }
 

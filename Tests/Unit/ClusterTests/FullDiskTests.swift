@@ -69,7 +69,7 @@ struct FullDiskTests {
       storage: storage, seed: 1,
       outputs: RaftDriver.Outputs(
         send: { _, _, _ in }, applied: { _ in }, settling: {}, restored: {}, leadershipChanged: { log.add("leadership") },
-        failed: { _ in log.add("failed") }, recovered: { log.add("recovered") }))
+        faultChanged: { log.add($0 == nil ? "recovered" : "failed") }))
     let bound = LoopBound(driver, on: loop)
     func propose(_ name: String, bytes: Int) {
       loop.post {

@@ -11,7 +11,8 @@ struct LostTailTests {
   private let voters = ClusterConfiguration(voters: [name("n1"), name("n2"), name("n3")])
 
   private func entry(_ index: UInt64, _ term: UInt64) -> LogEntry {
-    LogEntry(index: LogIndex(index), term: Term(term), payload: .command(Array("command \(index)".utf8)))
+    LogEntry(
+      index: LogIndex(index), term: Term(term), payload: .command(ControlCommand.revokeToken(JoinTokenID(index)).encoded()))
   }
   private func members(_ configuration: ClusterConfiguration) -> LogEntry {
     LogEntry(index: LogIndex(1), term: Term(1), payload: .configuration(configuration))
@@ -110,10 +111,9 @@ struct LostTailTests {
         #expect(last < 12 && "\(error)".contains("mesh-node recover-quorum"))
       }
       // Looking changes nothing of that.
-      let end = try OfflineRecovery.logEnd(directory: directory.path, cluster: "c", node: name("n1"))
-      #expect(end.lacksEntries)
+      #expect(try OfflineRecovery.read(directory: directory.path, cluster: "c", node: name("n1")).log.healUntil != nil)
     }
-    _ = try OfflineRecovery.becomeOnlyVoter(directory: directory.path, cluster: "c", node: name("n1"))
+    try directory.recover(name("n1"))
     let found = try store(in: directory.path).load()
     #expect(found.healUntil == nil && found.voters == [name("n1")] && found.hardState.term > Term(3))
   }
@@ -130,10 +130,9 @@ struct LostTailTests {
       try store(in: directory.path).write(Persistence(hardState: HardState(term: Term(1)), entries: [members(voters)]))
       try LocalStore(directory: directory.path).keep(state.snapshot())
     }
-    _ = try OfflineRecovery.becomeOnlyVoter(directory: directory.path, cluster: "c", node: node)
+    #expect(try directory.recover(node) == state)
     let found = try store(in: directory.path).load()
-    #expect(found.snapshot?.state == state.snapshot() && found.last == LogPosition(index: LogIndex(10), term: Term(2)))
-    #expect(found.voters == [node] && found.entries.count == 1 && found.healUntil == nil)
+    #expect(found.last.index > LogIndex(9) && found.voters == [node] && found.healUntil == nil)
   }
 
   @Test func `a log whose write-ahead log was deleted knows what it lacks`() throws {

@@ -37,7 +37,7 @@ final class ProposalTests {
       storage: storage, seed: 1,
       outputs: RaftDriver.Outputs(
         send: { _, _, _ in }, applied: { told.add("applied \($0.position.index)") }, settling: { told.add("settling") },
-        restored: {}, leadershipChanged: {}, failed: { told.add("failed: \($0)") }, recovered: {}))
+        restored: {}, leadershipChanged: {}, faultChanged: { told.add("fault: \(String(describing: $0))") }))
     driver = LoopBound(raft, on: loop)
     try loop.start()
   }

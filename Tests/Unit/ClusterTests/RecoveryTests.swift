@@ -85,11 +85,10 @@ struct RecoveryTests {
     ]
     try RaftStore(directory: directory.path, cluster: "c", node: node)
       .write(Persistence(hardState: HardState(term: Term(5), vote: try NodeName("n2")), entries: entries))
-    let end = try OfflineRecovery.logEnd(directory: directory.path, cluster: "c", node: node)
-    #expect(end.last == LogPosition(index: LogIndex(2), term: Term(3)) && end.voters == three.voters)
-    _ = try OfflineRecovery.becomeOnlyVoter(directory: directory.path, cluster: "c", node: node)
+    let kept = try directory.recover(node)
+    #expect(kept.applied == LogPosition(index: LogIndex(2), term: Term(3)) && kept.configuration == three)
     let found = try RaftStore(directory: directory.path, cluster: "c", node: node).load()
-    #expect(found.entries.count == 3 && found.entries.last?.term == Term(6) && found.hardState.term == Term(6))
+    #expect(found.last.term == Term(1_000_000_000) && found.hardState.term == found.last.term)
     #expect(leadsAlone(found, node))
   }
 
@@ -99,5 +98,16 @@ struct RecoveryTests {
     var effects: [RaftEffect] = []
     raft.handle(.tick, at: raft.nextDeadline, into: &effects)
     return raft.isLeader && raft.commitIndex == raft.status.last.index
+  }
+}
+
+extension StorageTests.Directory {
+  /// Returns the state from which the recovery began.
+  @discardableResult
+  func recover(_ node: NodeName) throws -> ControlState {
+    let (log, applied) = try OfflineRecovery.read(directory: path, cluster: "c", node: node)
+    let recovery = try QuorumRecovery(log: log, states: applied.map { [$0] } ?? [])
+    try OfflineRecovery.replaceHistory(by: recovery.state(of: node), directory: path, cluster: "c", node: node)
+    return recovery.newest
   }
 }

@@ -46,6 +46,12 @@ struct NodeClusterTests {
     #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))\n\(run.summary)")
   }
 
+  @Test(arguments: MachineRun.Fault.allCases)
+  func `views tell the truth under a fault of real machines, and the cluster heals`(_ fault: MachineRun.Fault) {
+    let run = MachineRun(seed: 24, faults: [fault], tellsStory: true)
+    #expect(run.violations.isEmpty, "\((run.violations + run.story).joined(separator: "\n"))")
+  }
+
   @Test func `one seed gives one run`() {
     let runs = (0..<2).map { _ in NodeRun(seed: 6, safety: .seconds(3), liveness: .zero, tellsStory: true) }
     #expect(runs[0].story == runs[1].story && runs[0].counts == runs[1].counts)

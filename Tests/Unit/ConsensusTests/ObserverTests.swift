@@ -186,14 +186,18 @@ struct ObserverTests {
     #expect(bench.state == bench.voter.state)
   }
 
-  @Test func `a history that parted from the voters' is replaced by theirs, and that is said`() throws {
+  @Test func `a history that parted from the leader's is replaced by that, and by no other voter's`() throws {
     var bench = try bench(10)
     var other = try self.bench(12)
-    try other.voter.commit(99)
+    let voters = LogEntry.Payload.configuration(ClusterConfiguration(voters: [name("v")]))
+    _ = try other.voter.state.apply(LogEntry(index: other.voter.state.applied.index.next, term: Term(1), payload: voters))
+    _ = try bench.voter.state.apply(LogEntry(index: bench.voter.state.applied.index.next, term: Term(1), payload: voters))
     bench.state = other.voter.state
     for number in 500..<510 as Range<UInt64> { try bench.voter.commit(number) }
+    try bench.feed(.received(.reached(bench.voter.state.head), from: name("v")))
+    #expect(bench.installs == 0)
     try bench.announce()
-    #expect(bench.state == bench.voter.state && bench.installs == 1)
+    #expect(bench.state == bench.voter.state && bench.divergences == 1)
   }
 
   @Test func `a whole state that comes late takes back nothing that the node's own log brought meanwhile`() throws {

@@ -145,7 +145,7 @@ enum RaftTrace {
     case .rejected(let token, let reason): "\(server): rejected \(token) \(reason)"
     case .readReady(let token, let index): "\(server): read \(token) at \(index)"
     case .configurationChanged(let configuration, let index): "\(server): members \(configuration) at \(index)"
-    case .failed(let failure): "\(server): failed: \(failure)"
+    case .diverged(let leader): "\(server): diverged from \(leader)"
     }
   }
 

@@ -230,14 +230,13 @@ struct RaftPaperTests {
     bench.deliver()
     bench.receive("n2", .append(previous: position(2, 8), entries: [entry(3, 9)], commit: .zero), term: 9, from: "n3")
     #expect(bench["n2"].status.state == .stopped)
-    #expect(bench.effects("n2").contains(.failed(.committedConflict(position(2, 8)))))
+    #expect(bench.effects("n2").contains(.diverged(from: bench["n3"].local)))
   }
 
   @Test func `a failed write stops the server for good`() {
     var bench = elected()
-    bench.feed("n1", .storageFailed)
+    bench.feed("n1", .withdraw)
     #expect(bench["n1"].status.state == .stopped)
-    #expect(bench.effects("n1").contains(.failed(.storage)))
     #expect(bench.effects("n1").contains(.steppedDown(Term(1))))
     bench.propose("n1", "a")
     guard case .rejected(_, .notLeader) = bench.effects("n1").first else { Issue.record("not refused"); return }
@@ -396,7 +395,7 @@ struct RaftPaperTests {
     bench.propose("n1", "a")
     bench.deliver()
     let before = bench.log("n2")
-    bench.feed("n2", .storageFull)
+    bench.feed("n2", .withdraw)
     #expect(bench["n2"].status.state == .stopped)
     bench.propose("n1", "b")
     bench.deliver()
@@ -409,7 +408,7 @@ struct RaftPaperTests {
 
   @Test func `a leader whose disk is full steps down, and its requests are refused`() {
     var bench = elected()
-    bench.feed("n1", .storageFull)
+    bench.feed("n1", .withdraw)
     #expect(bench.effects("n1").contains(.steppedDown(Term(1))))
     bench.propose("n1", "a")
     #expect(bench.trace.last?.contains("rejected") == true)

@@ -144,7 +144,7 @@ import Testing
 
   @Test("what the cluster declines is refused with its words") func admission() async throws {
     let host = try LinkNode("a", try Credentials("a").link()) { network in
-      network.onAdmission { node, _, _, _ in node.string == "b" ? "b was removed" : nil }
+      network.onAdmission { node, _, _, _ in node.string == "b" ? LinkDenial(.declined, "b was removed") : nil }
     }
     let dialler = try LinkNode("b", try Credentials("b").link())
     dialler.network.setPeers([host.name: host.address])
@@ -155,7 +155,7 @@ import Testing
     await host.stop()
   }
 
-  @Test("a node that was sent away may come back with a clock that is behind the one it had") func clockBehind() async throws {
+  @Test("a node may come back with a clock that is behind the one it had") func clockBehind() async throws {
     let host = try LinkNode("a", try Credentials("a").link())
     func caller(_ incarnation: UInt64) throws -> LinkNode {
       let node = try LinkNode("b", incarnation: incarnation, try Credentials("b").link())
@@ -165,10 +165,6 @@ import Testing
     let first = try caller(9)
     _ = try await host.log.up("b")
     await first.stop()
-    let early = try caller(3)
-    #expect(try await early.log.refusal(byPeer: true).0 == .staleIncarnation)
-    await early.stop()
-    host.network.disconnect(first.name, reason: "it was forgotten")
     let second = try caller(3)
     _ = try await second.log.up("a")
     await second.stop()

@@ -44,6 +44,12 @@ public enum Mutation: Int, CaseIterable, Sendable {
   case neverPull
   /// Nobody replaces voters.
   case keepVoters
+  /// Only nodes outside of the consensus are held to the hash of the history.
+  case noHashForVoters
+  /// A quorum is a majority of the voters that gossip calls alive.
+  case quorumByGossip
+  /// Neither failed elections nor slow disks lengthen Raft's timeouts.
+  case fixedElectionTimeout
 }
 
 #if MUTATIONS

@@ -26,18 +26,30 @@ extension Problem.Code {
       )
     case .noQuorum:
       Entry(
-        .error, "Too few voters run, so nothing can be changed. Routing goes on.",
+        .error, "No leader is answered by a majority of the voters, so nothing can be changed. Routing goes on.",
         advice:
-          "Start the missing voters. If they are lost for good, [recover from quorum loss](../operations.md#recover-from-quorum-loss).",
-        remedy: "start the missing voters; if they run, mesh-node check says why they are not heard")
+          "Start the missing voters, or repair what the message names. If they are lost for good, [recover from quorum loss](../operations.md#recover-from-quorum-loss).",
+        remedy: "start the missing voters; if they are lost for good: mesh-node recover-quorum")
     case .nodeDown:
       Entry(
         .warning, "A node is dead, stopped, or does not answer.",
         advice: "Start it. If it is gone for good, run `mesh-node forget NODE`.")
+    case .nodeRefused:
+      Entry(
+        .error, "A node runs and is refused: it is a copy or a former voter, or has a wrong secret, CA or clock.",
+        advice: "Follow the message. See [copies and snapshots](../operations.md#copies-and-snapshots).")
+    case .nodeLagging:
+      Entry(
+        .error, "A node runs, but does not answer the leader or stays at an earlier revision. It may serve old policies.",
+        advice: "Run `mesh-node check` there, which tests the ports and the MTU.")
+    case .historyLost:
+      Entry(
+        .error, "A node had changes that the cluster has lost, after a recovery or a rolled-back disk.",
+        advice: "Apply what is still wanted from the named folder, and then remove the folder.")
     case .singleVoter:
       Entry(
-        .warning, "A drain has left only one voter.", advice: "Finish the maintenance and run `mesh-node undrain`.",
-        remedy: "end the drain with mesh-node undrain")
+        .warning, "Several nodes depend on one voter.",
+        advice: "Add a third control node, or end the drain. To accept the risk, set `voters` to 1.")
     case .nodeUnreachable:
       Entry(
         .error, "Other nodes cannot connect to the mesh port of a node.",
@@ -52,6 +64,10 @@ extension Problem.Code {
       Entry(
         .warning, "The clock of a host differs from the others, so certificates may be refused.",
         advice: "Let all hosts follow one time server.")
+    case .diskFailure:
+      Entry(
+        .error, "The disk of the Raft log stalls or has failed, or the node cannot read an entry. A slow disk is a warning.",
+        advice: "See [disk faults](../operations.md#disk-faults).")
     case .diskFull:
       Entry(
         .error, "The node cannot store changes.", advice: "Free space in the data directory. The node recovers by itself.",

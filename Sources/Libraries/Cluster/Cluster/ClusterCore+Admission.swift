@@ -50,15 +50,6 @@ extension ClusterCore {
     return state.trust.nodes.contains(node) && state.posture(of: node) != .gone && !state.rights.isWorker(node)
   }
 
-  /// One control node may lag behind the log, so its refusal counts only while no other has a link to this node.
-  func refused(by node: NodeName, _ code: LinkRejection, _ text: String) {
-    guard LinkRefusal.deniesMembership(code), speaksForCluster(node), !linkedNodes.contains(where: speaksForCluster),
-      !raft.isLeader, exclusion != text
-    else { return }
-    exclusion = text
-    publish(.members)
-  }
-
   func auditRefusedToken(of node: NodeName, _ text: String) {
     // A newcomer refuses with the same code a peer that does not know its token.
     guard raft.state.trust.nodes.contains(local.name) else { return }

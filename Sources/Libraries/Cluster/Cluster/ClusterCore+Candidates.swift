@@ -12,7 +12,8 @@ extension ClusterCore {
     // The clocks and rows of worker nodes do not decide who holds a role.
     let members = membership.members.filter { !rights.isWorker($0.name) }
     let issuers = IssuerRule.issuers(anchors: raft.state.trust.anchors, bundleVersions: bundleVersions(of: members))
-    let absent = raft.status.absentMembers(at: EventLoop.monotonicNow(), gracePeriod: membership.gracePeriod)
+    let absent = raft.status.absentMembers(
+      at: EventLoop.monotonicNow(), gracePeriod: membership.gracePeriod + rollCall.diskGracePeriod)
     let skewed = ClockSkew.skewed(leads: clockLeads, among: members.filter(\.state.isLive).map(\.name))
     roles.feed(
       .members(
@@ -20,6 +21,7 @@ extension ClusterCore {
           RoleCandidate(
             name: member.name, liveness: Self.liveness(member.state), canIssue: issuers.contains(member.name),
             isLeaving: raft.state.posture(of: member.name) != .active || absent.contains(member.name)
+              || [.cutOff, .diverged].contains(rollCall.health.roll[member.name]?.trouble)
               || (isLeaving && member.name == local.name), hasWrongClock: skewed.contains(member.name),
             isWorker: rights.isWorker(member.name))
         }))

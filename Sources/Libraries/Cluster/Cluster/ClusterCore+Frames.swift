@@ -13,7 +13,11 @@ extension ClusterCore {
     if !peerClass.speaksForTheLog, let act = FrameRights.reservedAct(of: frame) {
       return denied(peerClass.denial(of: act, to: node))
     }
+    if frame.id == 0 { nodesWithoutRollCall.insert(node) } else { nodesWithoutRollCall.remove(node) }
+    let generation = frame.id == 0 ? raft.state.generation : Generation(frame.id - 1)
     switch frame.kind {
+    // Terms must not pass between generations. A node of an earlier one catches up from outside first.
+    case .raft where generation != raft.state.generation, .lease where generation != raft.state.generation: break
     case .raft:
       raft.receive(frame.body, from: node)
       // A slow leader tells silent voters how far it is, and may have been replaced when they read that.
@@ -24,7 +28,10 @@ extension ClusterCore {
     case .registry: registry.receive(frame.body, from: node)
     case .progress: receiveProgress(frame.body, from: node)
     case .lease: roles.receive(frame.body, from: node)
-    case .catchUp: observer.receive(frame.body, from: node, isPaced: !peerClass.speaksForTheLog)
+    case .catchUp: observer.receive(frame.body, from: node, of: generation, isPaced: !peerClass.speaksForTheLog)
+    case .rollCall where membership.admits(bytes: frame.body.count, from: node):
+      rollCall.receive(
+        frame.body, from: node, speaksForTheLog: peerClass.speaksForTheLog && generation >= raft.state.generation)
     default: break
     }
   }

@@ -24,7 +24,6 @@ extension ClusterCore {
   /// linked changes nothing.
   func partFromForeign(_ node: NodeName) {
     guard !linkedNodes.contains(node), foreignNodes.insert(node).inserted else { return }
-    membership.exclude(foreignNodes)
     if let member = membership.member(node), node != local.name {
       if member.state.isLive { membership.feed(.peerLeaving(node, incarnation: member.incarnation)) }
       membership.forget(node)

@@ -100,6 +100,15 @@ extension ClusterCore {
   /// Who comes back proves anew that it may.
   func partFromTheRemoved() {
     let before = exchange(&trustedPeers, with: raft.state.trust)
+    // Two nodes without a log accept each other under any CA.
+    if case let unchecked = linkedNodes.filter({ trustedPeers.nodes.contains($0) && !before.nodes.contains($0) }),
+      !unchecked.isEmpty
+    {
+      loop.schedule(after: .zero) { [weak self] in
+        self?.publishPending()
+        self?.links.judgeAgain(unchecked)
+      }
+    }
     for node in trustedPeers.nodesReplaced(since: before) where node != local.name {
       // A node that was away may hear only now that the name has gone to the node that it is linked with.
       guard newcomers.laterMembers[node] == nil else { continue }

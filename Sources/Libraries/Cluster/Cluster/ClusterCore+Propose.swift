@@ -44,12 +44,13 @@ extension ClusterCore {
   /// Why nothing can be decided now, once that has been so for long enough.
   private func lostQuorum(since started: ContinuousClock.Instant, deadline: ContinuousClock.Instant) -> MeshError? {
     let now = ContinuousClock.now
-    let isLost = !ClusterView.quorum(raftStatus, membership.members).isReachable
-    guard now >= deadline || (isLost && started.duration(to: now) > ClusterLimits.quorumTimeout) else { return nil }
+    let view = publication.view
+    let isLost = !view.quorum.isReachable
+    guard now >= deadline || (view.isWaitFutile && started.duration(to: now) > ClusterLimits.quorumTimeout) else { return nil }
     guard isLost else {
       return MeshError(.timeout, "the voters elected no leader in time; see: mesh-node status")
     }
-    return ClusterView.noQuorum(raftStatus, membership.members, raft.state)
+    return view.noQuorum
   }
 
   /// Proposes on this node and waits until the entry is applied here.

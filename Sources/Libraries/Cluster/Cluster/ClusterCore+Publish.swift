@@ -43,7 +43,8 @@ extension ClusterCore {
         heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
         registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
         clockLeads: clockLeads.filter { membership.member($0.key)?.state.isLive == true },
-        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure,
-        dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: raft.isLeader ? nil : exclusion), change)
+        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: raft.fault ?? rollCall.fault,
+        dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: exclusion,
+        withdrawal: standing.withdrawal, health: rollCall.health), change)
   }
 }

@@ -24,12 +24,12 @@ final class ClusterCore: TurnHandler {
   let registry: RegistryDriver
   let peers: PeerDriver
   let progress: ProgressDriver
+  let rollCall: RollCallDriver
 
   private(set) var forward: ClusterRuntime.Forward?
   let secrets: ClusterSecrets
   var nodeRow: NodeRow
   private(set) var registryVersion: UInt64 = 0
-  private(set) var failure: String?
   lazy var awaitsHardening = local.beginsHardened
   var pending: ClusterChange = []
   var isPublishing = false
@@ -63,8 +63,10 @@ final class ClusterCore: TurnHandler {
   var linkedNodes: Set<NodeName> = []
   /// Nodes that belong to another cluster of this one's name.
   var foreignNodes: Set<NodeName> = []
-  /// The refusal that keeps this node out of the cluster.
-  var exclusion: String?
+  var standing: Standing
+  var refusals: Refusals = Refusals()
+  /// Nodes of version 0.3, whose frames carry no generation.
+  var nodesWithoutRollCall: Set<NodeName> = []
   var newcomers = Newcomers()
   var authorityKey: PrivateKey?
   private(set) var isStopped = false
@@ -96,7 +98,9 @@ final class ClusterCore: TurnHandler {
       storage: storage, seed: seeds.next(), outputs: outputs.raftOutputs)
     observer = ObserverDriver(
       loop: loop, local: local.name, raft: raft, seed: seeds.next(), outputs: outputs.observerOutputs)
-    voters = VoterDriver(loop: loop, local: local, raft: raft) { outputs.core?.membership.members ?? [] }
+    standing = Standing(of: local, in: raft.state)
+    rollCall = RollCallDriver(loop: loop, raft: raft, outputs: outputs.rollCallOutputs)
+    voters = VoterDriver(loop: loop, local: local, raft: raft, rollCall: rollCall) { outputs.core?.membership.members ?? [] }
     roles = RoleDriver(
       loop: loop, local: local.name, wallMilliseconds: clock.milliseconds, outputs: outputs.roleOutputs)
     membership = try MembershipDriver(
@@ -138,7 +142,7 @@ final class ClusterCore: TurnHandler {
   func start(forward: @escaping ClusterRuntime.Forward) throws {
     self.forward = forward
     let bound = LoopBound(self, on: loop)
-    links.onFrame([.raft, .membership, .registry, .lease, .catchUp, .progress]) { peer, frame in
+    links.onFrame([.raft, .membership, .registry, .lease, .catchUp, .progress, .rollCall]) { peer, frame in
       bound.value.received(frame, from: peer)
     }
     links.allow { bound.value.membership.gracePeriod * 2 }
@@ -149,6 +153,7 @@ final class ClusterCore: TurnHandler {
     raft.start()
     observer.start()
     voters.start()
+    rollCall.start()
     roles.start()
     updatePeers()
     keepHouse()
@@ -163,6 +168,7 @@ final class ClusterCore: TurnHandler {
     registry.stop()
     roles.stop()
     voters.stop()
+    rollCall.stop()
     observer.stop()
     raft.stop()
   }
@@ -171,19 +177,23 @@ final class ClusterCore: TurnHandler {
 
   func send(_ kind: FrameKind, _ lane: Lane, _ body: [UInt8], to node: NodeName) {
     guard let link = links.link(to: node) else { return }
-    _ = links.send(Frame(kind: kind, lane: lane, body: body), on: link)
+    _ = links.send(Frame(kind: kind, lane: lane, id: raft.state.generation.number + 1, body: body), on: link)
   }
 
   func received(_ event: LinkEvent) {
+    if case .refused(let code, let byPeer, let node?, let address, let text) = event {
+      noteRefusal(code, byPeer: byPeer, of: node, at: address, text)
+    }
     switch event {
-    case .up(let node, let incarnation, let trust, _):
+    case .up(let node, let incarnation, let trust, let address):
       linkedNodes.insert(node)
-      if exclusion != nil, speaksForCluster(node) {
-        exclusion = nil
-        publish(.members)
+      endRefusals(of: node, linkedFrom: address)
+      if speaksForCluster(node) {
+        if standing.exclusion != nil { publish(.members) }
+        standing.accepted(by: node)
       }
       if case .laterMember(let version) = trust { newcomers.laterMembers[node] = version }
-      if foreignNodes.remove(node) != nil { membership.exclude(foreignNodes) }
+      foreignNodes.remove(node)
       membership.feed(.linkUp(node, incarnation: incarnation))
       observer.greet(node)
       progress.linkUp(node)
@@ -213,7 +223,9 @@ final class ClusterCore: TurnHandler {
   // MARK: Membership
 
   func sendStream(_ message: [UInt8], to node: NodeName, at address: NodeAddress) {
-    if let target = membership.peers.destination(for: address) { links.learn(node, at: target) }
+    if !isBarred(node, at: address.host), let target = membership.peers.destination(for: address) {
+      links.learn(node, at: target)
+    }
     send(.membership, .urgent, message, to: node)
   }
 
@@ -263,6 +275,7 @@ final class ClusterCore: TurnHandler {
     candidatesChanged()
     publish(.members)
     if raft.isLeader { raft.transferLeadership() }
+    if case .copy? = standing.withdrawal { return }
     await withCheckedContinuation { continuation in
       leaveWaiters.append(continuation)
       membership.feed(.leave)
@@ -352,18 +365,7 @@ final class ClusterCore: TurnHandler {
       if term != nil { roles.feed(RoleAssignmentInput.becameLeader) }
     }
     reportSoon()
-    publish(.raft)
-  }
-
-  func failed(_ text: String) {
-    failure = text
-    takeRolesOrNot()
-    publish(.raft)
-  }
-
-  func recovered() {
-    failure = nil
-    takeRolesOrNot()
+    rollCall.lookNow()
     publish(.raft)
   }
 
@@ -390,9 +392,6 @@ final class ClusterCore: TurnHandler {
 
   var livePeers: [NodeName] { membership.livePeers }
 
-  func diverged() {
-    failure = "what this node knew had parted from the voters' log, as after a recovery without quorum; it took theirs"
-  }
   /// Whether this node leads for sure, and has applied all that is decided: that may have moved a role on.
   func leaderHoldsLease() -> Bool {
     raft.holdsLease(at: EventLoop.monotonicNow()) && raft.state.applied.index >= raft.status.commitIndex

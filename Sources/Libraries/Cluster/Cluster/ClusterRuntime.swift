@@ -56,6 +56,7 @@ public actor ClusterRuntime {
     core.classesChanged()
     core.peers.contacts = contacts
     core.proveMembership()
+    if let withdrawal = local.withdrawal { core.withdraw(withdrawal) }
   }
 
   /// Starts gossip, consensus and registry. Links have to listen already.
@@ -254,6 +255,10 @@ public struct ClusterLocal: Sendable {
   public var votersWanted = 3
   /// The process continues another, whose workloads stay published until `ClusterRuntime.dropPreviousRows`.
   public var isResuming = false
+  /// That of an earlier process, which still holds.
+  public var withdrawal: Withdrawal?
+  /// The node's address in the cluster file, where this host does not have that.
+  public var absentHost: String?
   /// The node acts as one of a hardened cluster before the log says so.
   public var beginsHardened = false
   /// How long a voter may be dead before another node gets its vote.
@@ -323,6 +328,14 @@ final class ClusterPublication: Sendable {
     for continuation in told {
       // The buffer holds one element; what was not read yet is joined to what comes in its place.
       if case .dropped(let unread) = continuation.yield(change) { continuation.yield(change.union(unread)) }
+    }
+  }
+
+  /// For times and numbers that change every second, which is no reason to wake anybody.
+  func update(_ health: ClusterHealth, fault: StorageFault?) {
+    state.withLock { state in
+      state.view?.health = health
+      state.view?.failure = fault
     }
   }
 

@@ -28,15 +28,6 @@ extension ClusterView {
   /// The state of a member in texts for people.
   public func shownState(of member: Member) -> String { member.state.shown(posture: control.posture(of: member.name)) }
 
-  /// A warning for people while a drain leaves a single voter in a cluster that has had more.
-  public var onlyVoterNote: String? {
-    let voters: [NodeName] = raft.configuration.voters
-    guard voters.count == 1, control.settings.voters != 1, aliveNodes.count(where: isControlNode) > 2,
-      members.contains(where: { control.posture(of: $0.name) == .draining })
-    else { return nil }
-    return "\(voters[0]) is the only voter during the drain: while it is down, nothing can be changed"
-  }
-
   /// The voters that do not run, while this node has seen no leader ever. The first election needs all of them.
   public var awaitedFounders: [NodeName] {
     raft.leader == nil && raft.last.index == .zero && control.applied.index == .zero && exclusion == nil ? quorum.missing : []

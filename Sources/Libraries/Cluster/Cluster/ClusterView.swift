@@ -19,19 +19,25 @@ public struct ClusterView: Sendable {
   public var clockLeads: [NodeName: Int64] = [:]
   /// Nodes of the cluster file that refused this one, or were refused, because they belong to another cluster.
   public var foreignNodes: [NodeName] = []
-  /// Why consensus or storage stopped on this node; nil while all is well.
-  public var failure: String?
+  /// What is wrong with this node's copy of the Raft log.
+  public var failure: StorageFault?
   /// The nodes that this one may dial, the likeliest address of each first.
   public var dialled: [Seed] = []
   /// Those that it keeps links to; nil where that is all.
   public var keptLinks: [NodeName]?
   /// The refusal that keeps this node out of the cluster, with its remedy.
   public var exclusion: String?
+  public var withdrawal: Withdrawal?
+  /// As the leader sees it.
+  public var health: ClusterHealth = ClusterHealth()
 
   /// What to say when this node is alone because the cluster refuses it, or because it has begun a cluster by itself.
   public var apart: String? {
     if let exclusion { return "this node is no member of the cluster: \(exclusion)" }
-    guard !foreignNodes.isEmpty, !members.contains(where: { $0.state.isLive && $0.name != raft.local }) else { return nil }
+    // A member that has begun another cluster has lost its data, and this node may have the only copy.
+    guard !foreignNodes.allSatisfy(isTrusted), !members.contains(where: { $0.state.isLive && $0.name != raft.local }) else {
+      return nil
+    }
     return """
       \(foreignNodes.map(\.string).joined(separator: ", ")) and this node have each begun a cluster of their own; \
       to bring this node into the other one, end it, move its data directory away and start it again
@@ -72,8 +78,8 @@ public struct ClusterView: Sendable {
     return row.unreachableFrom.contains(raft.local) || row.unreachableFrom.count == MembershipLimits.witnessesMax
   }
 
-  /// Whether enough voters are alive to decide anything, and who is missing.
-  public var quorum: (isReachable: Bool, missing: [NodeName]) { Self.quorum(raft, members) }
+  /// Why a node that runs has no link to the cluster. A copy of it does not count.
+  public func refusal(of node: NodeName) -> Refusal? { health.roll.refusals.first { $0.node == node && $0.kind != .copy } }
 
   /// Whether the other live voters decide alone when a node is shut out.
   public func isMajority(without node: NodeName) -> Bool {
@@ -82,47 +88,6 @@ public struct ClusterView: Sendable {
     return others.count >= raft.configuration.quorum
   }
 
-  /// What to say when nothing can be decided.
-  public var noQuorum: MeshError { exclusion.map { MeshError(.noQuorum, $0) } ?? Self.noQuorum(raft, members, control) }
-
-  static func quorum(_ raft: RaftStatus, _ members: [Member]) -> (isReachable: Bool, missing: [NodeName]) {
-    let voters = raft.configuration.voters
-    let missing = voters.filter { voter in members.first { $0.name == voter }?.state.isLive != true }
-    return (voters.count - missing.count >= (raft.hasBegun ? raft.configuration.quorum : voters.count), missing)
-  }
-
-  static func noQuorum(_ raft: RaftStatus, _ members: [Member], _ control: ControlState) -> MeshError {
-    let voters = raft.configuration.voters
-    if voters.isEmpty {
-      return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. Nothing was changed.")
-    }
-    let missing = quorum(raft, members).missing
-    let words = missing.map { name in
-      let state = members.first { $0.name == name }?.state
-      return "\(name) is \(state?.shown(posture: control.posture(of: name)) ?? "not seen yet")"
-    }.joined(separator: ", ")
-    guard raft.hasBegun else {
-      return MeshError(
-        .noQuorum,
-        """
-        the cluster has not begun: its first leader needs the votes of \(voters.map(\.string).joined(separator: ", ")); \
-        \(words). Nothing was changed. Start what is missing; from then on a majority is enough.
-        """)
-    }
-    let present = voters.filter { !missing.contains($0) }
-    return MeshError(
-      .noQuorum,
-      """
-      no quorum: \(present.count) of \(voters.count) voters alive \
-      (\(present.isEmpty ? "none" : present.map(\.string).joined(separator: ", "))), \(raft.configuration.quorum) needed; \
-      \(words). Nothing was changed. Routing goes on; start a missing node to write again.
-      """)
-  }
-}
-
-extension RaftStatus {
-  /// False on a voter that has no log yet: until the first leader there is nothing that a majority could decide.
-  var hasBegun: Bool { last.index > .zero || !configuration.isVoter(local) }
 }
 
 extension ClusterChange {

@@ -8,6 +8,7 @@ final class DriverOutputs {
   weak var core: ClusterCore?
 
   private func gracePeriod() -> Duration { core?.membership.gracePeriod ?? .zero }
+  private func diskGracePeriod() -> Duration { core?.rollCall.diskGracePeriod ?? .zero }
 
   var raftOutputs: RaftDriver.Outputs {
     RaftDriver.Outputs(
@@ -16,8 +17,18 @@ final class DriverOutputs {
       settling: { [self] in core?.publishPending() },
       restored: { [self] in core?.restored() },
       leadershipChanged: { [self] in core?.leadershipChanged() },
-      failed: { [self] text in core?.failed(text) },
-      recovered: { [self] in core?.recovered() }, gracePeriod: gracePeriod)
+      faultChanged: { [self] _ in core?.faultChanged() },
+      contradicted: { [self] leader in core?.takeState(of: leader) },
+      diverged: { [self] state in core?.withdraw(.diverged(from: state)) },
+      gracePeriod: { [self] in gracePeriod() / 2 + diskGracePeriod() })
+  }
+
+  var rollCallOutputs: RollCallDriver.Outputs {
+    RollCallDriver.Outputs(
+      situation: { [self] in core?.situation },
+      send: { [self] message, node in core?.send(.rollCall, .urgent, message, to: node) },
+      takeState: { [self] leader in core?.takeState(of: leader) },
+      healthChanged: { [self] isNews in core?.healthChanged(isNews: isNews) })
   }
 
   var observerOutputs: ObserverDriver.Outputs {
@@ -26,8 +37,11 @@ final class DriverOutputs {
       peers: { [self] in core?.livePeers ?? [] },
       apply: { [self] entries in core?.raft.follow(entries) },
       install: { [self] state in core?.raft.follow(state) },
-      diverged: { [self] in core?.diverged() },
-      leaderHeard: { [self] in core?.publish(.raft) }, gracePeriod: gracePeriod)
+      diverged: { [self] state in core?.withdraw(.diverged(from: state)) },
+      leaderHeard: { [self] in
+        core?.rollCall.lookNow()
+        core?.publish(.raft)
+      }, gracePeriod: gracePeriod)
   }
 
   var roleOutputs: RoleDriver.Outputs {
@@ -37,7 +51,7 @@ final class DriverOutputs {
       leaderHoldsLease: { [self] in core?.leaderHoldsLease() ?? false },
       propose: { [self] command in core?.proposeQuietly(command) },
       proposeAsLeader: { [self] command in core?.proposeAsLeader(command) },
-      heldRolesChanged: { [self] in core?.publish(.roles) }, gracePeriod: gracePeriod)
+      heldRolesChanged: { [self] in core?.publish(.roles) }, gracePeriod: { [self] in gracePeriod() + diskGracePeriod() })
   }
 
   var membershipOutputs: MembershipDriver.Outputs {
@@ -46,7 +60,8 @@ final class DriverOutputs {
       membersChanged: { [self] changes in core?.membersChanged(changes) },
       incarnationRaised: { [self] incarnation in core?.incarnationRaised(incarnation) },
       registryDiffers: { [self] node, digest in core?.registryDiffers(node, digest) },
-      leaveCompleted: { [self] in core?.leaveCompleted() })
+      leaveCompleted: { [self] in core?.leaveCompleted() },
+      isBarred: { [self] node, host in core?.isBarred(node, at: host) ?? false })
   }
 
   var registryOutputs: RegistryDriver.Outputs {

@@ -24,6 +24,8 @@ public enum ClusterLimits {
   static let entriesBetweenSnapshots = 2_000
   /// Bytes of a snapshot that is written into the log's database, which takes no entry meanwhile; a larger one gets a file.
   static let inlineSnapshotBytesMax = 256 << 10
+  /// Raft's effects that wait for the disk before its messages are dropped, as a network might: minutes of heartbeats.
+  static let effectsWaitingMax: Int = 8_192
   /// Proposals that wait for their entry to be applied; more are refused as overloaded.
   static let proposalsWaitingMax = 4_096
   /// Between two looks for a leader while there is none: well below an election.

@@ -4,9 +4,8 @@ import Transport
 
 /// A peer's word that this node is no member of the cluster.
 public enum LinkRefusal {
-  static func deniesMembership(_ code: LinkRejection) -> Bool {
-    [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .declined, .tokenRefused].contains(code)
-  }
+  /// The text of a refusal without its beginning, which names the peer by a port that changes with each attempt.
+  static func reason(in text: String) -> String { text.firstRange(of: ": ").map { String(text[$0.upperBound...]) } ?? text }
 
   /// The event with a remedy that keeps the class of the refused node, which the refusing node may not know.
   ///

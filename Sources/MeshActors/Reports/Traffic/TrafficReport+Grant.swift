@@ -16,7 +16,9 @@ extension TrafficReport {
     // Otherwise it could fold the problems of other nodes under one of its own.
     report.codedProblems = codedProblems?.map { problem in
       var problem = problem
-      if [.notAMember, .noQuorum, .nodeUnreachable].contains(problem.code) { problem.code = .other }
+      if [.notAMember, .noQuorum, .nodeRefused, .nodeLagging, .nodeUnreachable].contains(problem.code) {
+        problem.code = .other
+      }
       return problem
     }
     return report

@@ -21,9 +21,16 @@ public struct NodeChecker: Sendable {
 
   public init() {}
 
-  public var all: [String] { raft.violations + violations }
+  /// False once a disk was rolled back or copied, or a quorum recovered: Raft promises nothing then.
+  var expectsOneHistory: Bool = true
+  private static let promisesOfOneHistory: Set<String> = [
+    "one history", "one actor a role", "fenced roles", "linearizable writes",
+  ]
+
+  public var all: [String] { (expectsOneHistory ? raft.violations : []) + violations }
 
   mutating func note(_ promise: String, _ detail: String) {
+    guard expectsOneHistory || !Self.promisesOfOneHistory.contains(promise) else { return }
     if violations.count < 20 { violations.append("\(promise): \(detail)") }
   }
 

@@ -8,14 +8,14 @@ extension NodeCluster {
 
   mutating func feedRaft(_ index: Int, _ input: RaftInput) {
     guard isRunning(index), let process = nodes[index].process else { return }
-    process.raft.gracePeriod = process.swim.gracePeriod(at: clock(index)) / 2
+    process.raft.gracePeriod = process.swim.gracePeriod(at: clock(index)) / 2 + process.diskGracePeriod
     process.raft.handle(input, at: clock(index), into: &process.effects)
     checker.bounded(nodes[index].name, "Raft effects", process.effects.count, 5_000)
     drain(index)
     rearm(index)
   }
 
-  private mutating func drain(_ index: Int) {
+  mutating func drain(_ index: Int) {
     guard nodes[index].process?.isDraining == false else { return }
     nodes[index].process?.isDraining = true
     while let process = nodes[index].process, !process.isWriting, let effect = process.effects.first {
@@ -29,8 +29,7 @@ extension NodeCluster {
     switch effect {
     case .persist(let persistence):
       nodes[index].process?.isWriting = true
-      let done = Event.written(index, life: nodes[index].life, persistence)
-      queue.add(done, at: now + generator.duration(in: faults.writeDelay))
+      giveToDisk(persistence, on: index)
     case .send(let message, let peer): send(.raft(message.encoded()), from: index, to: peer)
     case .apply(let entries):
       let known = nodes[index].process?.control.applied.index ?? .zero
@@ -44,19 +43,17 @@ extension NodeCluster {
         return checker.note("snapshots", "\(nodes[index].name) cannot restore one")
       }
       nodes[index].process?.snapshotIndex = snapshot.position.index
-      if state.applied.index > nodes[index].process?.control.applied.index ?? .zero { install(state, on: index) }
+      guard let own = nodes[index].process?.control, state.applied.index > own.applied.index else { return }
+      if state.continues(own) { install(state, on: index) } else { giveUpHistory(index, for: state) }
     case .becameLeader(let term):
       counts.elections += 1
       narrate("\(nodes[index].name) leads term \(term)")
-      let clock = clock(index)
-      nodes[index].process?.ledSince = clock
       nodes[index].process?.ledTerm = term
       checker.becameLeader(nodes[index].name, term, disk: nodes[index].disk.raft)
       cutShort(index)
       feedAssignment(index, .becameLeader)
     case .steppedDown(let term):
       narrate("\(nodes[index].name) leads term \(term) no more")
-      nodes[index].process?.ledSince = nil
       nodes[index].process?.ledTerm = nil
       feedAssignment(index, .steppedDown)
     case .accepted(let token, let place): nodes[index].process?.accepted[place.index] = (place.term, token)
@@ -65,8 +62,12 @@ extension NodeCluster {
       guard case .read(let floor)? = nodes[index].process?.waiting.removeValue(forKey: token) else { return }
       nodes[index].process?.reads.append((place, floor))
       answerReads(index)
-    case .failed(let failure): checker.note("no failure", "\(nodes[index].name): \(failure)")
-    case .leaderChanged, .configurationChanged: break
+    case .diverged(let leader):
+      checker.note("one history", "the log of \(nodes[index].name) contradicts that of \(leader)")
+      leaveConsensus(index)
+      feedObserver(index, .diverged(from: leader))
+      queue.add(.lookForRoom(index, life: nodes[index].life), at: now + .milliseconds(250))
+    case .leaderChanged, .configurationChanged: leadershipChanged(index)
     }
   }
 
@@ -86,57 +87,6 @@ extension NodeCluster {
     if nodes[index].process?.control.applied.index ?? .zero > .zero { feedRaft(index, .historyKnown) }
   }
 
-  mutating func written(_ index: Int, life: Int, _ persistence: Persistence) {
-    guard nodes[index].life == life else {
-      // The crash came first: the write may have reached the disk all the same, if no later life wrote since.
-      if nodes[index].process == nil, nodes[index].life == life + 1, nodes[index].diskFullUntil <= now {
-        nodes[index].disk.log.end(during: persistence, &generator)
-      }
-      return
-    }
-    nodes[index].process?.isWriting = false
-    if nodes[index].diskFullUntil > now { return refuse(index) }
-    nodes[index].disk.write(persistence)
-    drain(index)
-    rearm(index)
-  }
-
-  // MARK: Full disks
-
-  /// The disk has no room for a write: nothing of it is there, and nothing that was to come after it may happen.
-  private mutating func refuse(_ index: Int) {
-    counts.writesRefused += 1
-    narrate("the disk of \(nodes[index].name) is full")
-    nodes[index].process?.effects = []
-    nodes[index].process?.lacksRoom = true
-    nodes[index].process?.ledSince = nil
-    nodes[index].process?.ledTerm = nil
-    feedAssignment(index, .steppedDown)
-    feedRaft(index, .storageFull)
-    nodes[index].process?.waiting = [:]
-    nodes[index].process?.accepted = [:]
-    nodes[index].process?.reads = []
-    stateChanged(index)
-    queue.add(.lookForRoom(index, life: nodes[index].life), at: now + .milliseconds(500))
-  }
-
-  /// Takes part again with what the disk holds, once there is room.
-  mutating func lookForRoom(_ index: Int, life: Int) {
-    guard nodes[index].life == life, nodes[index].process != nil else { return }
-    guard nodes[index].diskFullUntil <= now else {
-      return queue.add(.lookForRoom(index, life: life), at: now + .milliseconds(500))
-    }
-    let snapshotIndex = nodes[index].disk.raft.snapshot?.position.index ?? .zero
-    let raft = recoveredRaft(index)
-    nodes[index].process?.raft = raft
-    nodes[index].process?.snapshotIndex = snapshotIndex
-    nodes[index].process?.lacksRoom = false
-    noteHistory(index)
-    narrate("\(nodes[index].name) has room again")
-    stateChanged(index)
-    rearm(index)
-  }
-
   private mutating func compact(_ index: Int) {
     guard let process = nodes[index].process else { return }
     let applied = process.control.applied.index
@@ -150,7 +100,8 @@ extension NodeCluster {
   // MARK: The state
 
   private mutating func take(_ entry: LogEntry, on index: Int) {
-    guard let process = nodes[index].process else { return }
+    guard let process = nodes[index].process, process.withdrawal == nil else { return }
+    if process.raft.isLeader { committedAt = now }
     let result: AppliedEntry
     do { result = try process.control.apply(entry) } catch { return checker.note("applying", "\(nodes[index].name): \(error)") }
     process.recent.append(entry, history: process.control.history)
@@ -171,6 +122,7 @@ extension NodeCluster {
   }
 
   private mutating func install(_ state: ControlState, on index: Int) {
+    guard nodes[index].process?.withdrawal == nil else { return }
     counts.statesInstalled += 1
     nodes[index].process?.control = state
     nodes[index].process?.recent = RecentEntries(after: state.head)
@@ -181,7 +133,7 @@ extension NodeCluster {
   mutating func stateChanged(_ index: Int) {
     guard let process = nodes[index].process else { return }
     classify(index)
-    let mayAct = process.control.posture(of: nodes[index].name) == .active && !process.lacksRoom
+    let mayAct = process.control.posture(of: nodes[index].name) == .active && process.takesPart
     feedLease(index, mayAct ? .staying : .leaving)
     feedAssignment(index, .roles(process.control.roles))
     feedLease(index, .roles(process.control.roles))
@@ -218,12 +170,18 @@ extension NodeCluster {
       nextRequest += 1
       let token = RequestToken(nextRequest)
       nodes[index].process?.waiting[token] = operation
-      feedRaft(index, .propose([Proposal(token: token, command: command)]))
+      process.gathered.append(Proposal(token: token, command: command))
+      proposeGathered(index)
     } else if let leader = knownLeader(index), leader != nodes[index].name {
       var floor: LogIndex?
       if case .write(let known, _) = operation { floor = known }
       send(.forward(command, floor: floor), from: index, to: leader)
     }
+  }
+
+  mutating func proposeGathered(_ index: Int) {
+    guard let process = nodes[index].process, !process.isWriting, !process.gathered.isEmpty else { return }
+    feedRaft(index, .propose(exchange(&process.gathered, with: [])))
   }
 
   mutating func receiveForward(_ command: [UInt8], floor: LogIndex?, from sender: Int, at index: Int) {
@@ -251,8 +209,8 @@ extension NodeCluster {
           take(entry, on: index)
         }
         noteHistory(index)
-      case .install(let state, let diverged):
-        if diverged { checker.note("one history", "\(nodes[index].name) had parted from the voters") }
+      case .install(let state, diverged: true): giveUpHistory(index, for: state)
+      case .install(let state, diverged: false):
         install(state, on: index)
         noteHistory(index)
       case .distrusted(let peer): checker.note("one history", "\(nodes[index].name) got wrong entries from \(peer)")
@@ -285,19 +243,13 @@ extension NodeCluster {
 
   mutating func chooseVoters(_ index: Int) {
     guard let process = nodes[index].process, process.raft.isLeader, process.raft.holdsLease(at: clock(index)) else { return }
-    let since = process.ledSince ?? clock(index)
     let status = process.raft.status
     let seen = Dictionary(process.swim.members.map { ($0.name, $0) }) { first, _ in first }
     let names = Set(seen.keys).union(listed).union(process.control.trust.anchors.map(\.node))
     let candidates = names.sorted().map { name in
-      let member = seen[name]
-      let isTrusted = process.control.trust.anchors.contains { $0.node == name }
-      let isLocal = name == nodes[index].name
-      return VoterCandidate(
-        name: name, isAlive: isLocal || (member?.state == .alive && isTrusted),
-        absence: isLocal || member?.state.isLive == true ? .zero : clock(index) - max(member?.since ?? since, since),
-        isGoing: process.control.posture(of: name) != .active, zone: member?.locality ?? "", isWorker: isWorker(name, at: index)
-      )
+      VoterCandidate(
+        name, runs: seen[name]?.state == .alive, zone: seen[name]?.locality ?? "", raft: status, state: process.control,
+        roll: process.health.roll, at: clock(index))
     }
     if candidates.contains(where: { $0.name == nodes[index].name && $0.isGoing }),
       status.followers.contains(where: { $0.isActive && status.configuration.isVoter($0.name) })
@@ -321,7 +273,7 @@ extension NodeCluster {
   mutating func feedAssignment(_ index: Int, _ input: RoleAssignmentInput) {
     guard isRunning(index), let process = nodes[index].process else { return }
     var effects: [RoleAssignmentEffect] = []
-    process.assignment.gracePeriod = process.swim.gracePeriod(at: clock(index))
+    process.assignment.gracePeriod = process.swim.gracePeriod(at: clock(index)) + process.diskGracePeriod
     process.assignment.handle(input, at: clock(index), into: &effects)
     for effect in effects {
       switch effect {

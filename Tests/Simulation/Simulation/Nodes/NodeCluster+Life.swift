@@ -328,7 +328,7 @@ extension NodeCluster {
       if acting.count != 1 { list.append("\(acting.count) nodes act as \(role)") }
       if let preferred = lead.control.roles[role].preferred { list.append("\(role) has not moved to \(preferred)") }
     }
-    for index in up where nodes[index].process?.lacksRoom == true {
+    for index in up where nodes[index].process?.takesPart == false {
       list.append("\(nodes[index].name) takes no part in consensus")
     }
     let voters = lead.raft.status.configuration.voters

@@ -5,7 +5,7 @@ import Primitives
 /// Membership and registry of one node.
 extension NodeCluster {
   mutating func feed(_ index: Int, _ input: SWIM.Input) {
-    guard isRunning(index) else { return }
+    guard isRunning(index), nodes[index].process?.withdrawal != .copy else { return }
     var effects: [SWIM.Effect] = []
     let now = clock(index)
     nodes[index].process?.swim.handle(input, at: now, into: &effects)
@@ -45,7 +45,7 @@ extension NodeCluster {
 
   mutating func candidatesChanged(_ index: Int) {
     guard let process = nodes[index].process else { return }
-    let absent = process.raft.status.absentMembers(at: clock(index))
+    let absent = process.raft.status.absentMembers(at: clock(index), gracePeriod: process.diskGracePeriod)
     let candidates = process.swim.members.map { member in
       let liveness: RoleCandidate.Liveness =
         switch member.state {
@@ -57,7 +57,8 @@ extension NodeCluster {
       return RoleCandidate(
         name: member.name, liveness: liveness,
         canIssue: process.control.trust.anchors.contains { $0.node == member.name },
-        isLeaving: process.control.posture(of: member.name) != .active || absent.contains(member.name),
+        isLeaving: process.control.posture(of: member.name) != .active || absent.contains(member.name)
+          || process.health.roll[member.name]?.trouble == .cutOff,
         isWorker: isWorker(member.name, at: index))
     }
     feedAssignment(index, .members(candidates))

@@ -9,7 +9,7 @@ extension NodeCluster {
   }
 
   /// Whether a node believes another by what it knows: the trust bundle, the cluster's file, a token, or a later member's proof.
-  private func believes(_ index: Int, _ peer: Int) -> Bool {
+  func believes(_ index: Int, _ peer: Int) -> Bool {
     guard let control = nodes[index].process?.control else { return false }
     let name = nodes[peer].name
     guard control.posture(of: name) != .gone else { return false }
@@ -36,7 +36,8 @@ extension NodeCluster {
   private mutating func transmit(_ parcel: Parcel, from: Int, to: Int) {
     var delay = generator.duration(in: faults.delay)
     if nodes[from].slowness > .zero { delay += generator.duration(in: .zero...nodes[from].slowness) }
-    queue.add(.deliver(parcel, from: from, to: to, life: nodes[to].life), at: now + delay)
+    let generation = nodes[from].process?.control.generation ?? Generation(0)
+    queue.add(.deliver(parcel, generation, from: from, to: to, life: nodes[to].life), at: now + delay)
   }
 
   /// By UDP: may be lost, doubled, overtaken.
@@ -53,6 +54,10 @@ extension NodeCluster {
 
   /// By a link, which may break at any moment: so messages on it are lost too.
   mutating func send(_ parcel: Parcel, from: Int, to name: NodeName) {
+    if faults.areOfMachines {
+      guard let to = carry(parcel, from: from, to: name) else { return counts.blocked += 1 }
+      return transmit(parcel, from: from, to: to)
+    }
     guard let to = index(of: name), to != from else { return }
     guard areLinked(from, to), nodes[to].process != nil, mayLink(from, to) else {
       counts.blocked += 1
@@ -81,28 +86,33 @@ extension NodeCluster {
 
   // MARK: Receiving
 
-  mutating func deliver(_ parcel: Parcel, from sender: Int, to receiver: Int, life: Int) {
-    guard nodes[receiver].process != nil else { return }
+  mutating func deliver(_ parcel: Parcel, of generation: Generation, from sender: Int, to receiver: Int, life: Int) {
+    guard let process = nodes[receiver].process else { return }
     let name = nodes[sender].name
     if case .swim(let message, false) = parcel {
       guard !cuts.contains(Way(from: sender, to: receiver)), canOpenDatagram(of: sender, at: receiver) else {
         return counts.blocked += 1
       }
+      if process.links.refusals.bars(name, at: nodes[sender].address.host, now: clock(receiver)) { return }
       guard (try? SWIMMessage(decoding: message.encoded())) == message else {
         return checker.note("codecs", "a membership message does not survive its encoding")
       }
       return feed(receiver, .datagram(message, from: nodes[sender].address))
     }
     // A link ends with either process.
-    guard nodes[receiver].life == life, areLinked(sender, receiver), mayLink(receiver, sender) else {
+    let isOpen = faults.areOfMachines ? hasLink(receiver, to: sender) : mayLink(receiver, sender)
+    guard nodes[receiver].life == life, areLinked(sender, receiver), isOpen else {
       return counts.blocked += 1
     }
     vouch(receiver, for: sender)
     if awaitsAdmission(sender, at: receiver) {
-      return queue.add(.deliver(parcel, from: sender, to: receiver, life: life), at: now + .milliseconds(200))
+      return queue.add(.deliver(parcel, generation, from: sender, to: receiver, life: life), at: now + .milliseconds(200))
     }
     feed(receiver, .evidenceOfLife(name, at: clock(receiver)))
+    let isForeign = generation != process.control.generation
     switch parcel {
+    case .raft where isForeign, .renew where isForeign, .acknowledge where isForeign: break
+    case .rollCall(let bytes): receiveRollCall(bytes, of: generation, from: name, at: receiver)
     case .swim(let message, _): feed(receiver, .stream(message, from: name))
     case .registry(let message): receiveRows(message, from: name, at: receiver)
     case .raft(let bytes):
@@ -110,10 +120,11 @@ extension NodeCluster {
         return checker.note("codecs", "a Raft message does not decode")
       }
       feedRaft(receiver, .received(message, from: name))
+      if let heard = process.heard, heard.leader != name, process.raft.knownLeader == name { leadershipChanged(receiver) }
     case .renew(let renewal):
       feedAssignment(receiver, .renewal(renewal, from: name, leaderHoldsLease: mayProlong(receiver)))
     case .acknowledge(let renewal): if knownLeader(receiver) == name { feedLease(receiver, .acknowledged(renewal)) }
-    case .catchUp(let bytes): receiveCatchUp(bytes, from: sender, at: receiver)
+    case .catchUp(let bytes): receiveCatchUp(bytes, of: generation, from: sender, at: receiver)
     case .forward(let command, let floor): receiveForward(command, floor: floor, from: sender, at: receiver)
     case .written(let place, let floor):
       counts.writesAcknowledged += 1
@@ -131,7 +142,7 @@ extension NodeCluster {
       .joinByToken(TokenJoin(token: token, node: node, certificate: nodes[peer].disk.authority, at: wall(index))), by: index)
   }
 
-  private mutating func receiveCatchUp(_ bytes: [UInt8], from sender: Int, at receiver: Int) {
+  private mutating func receiveCatchUp(_ bytes: [UInt8], of generation: Generation, from sender: Int, at receiver: Int) {
     guard let message = try? CatchUpMessage(decoding: bytes), let process = nodes[receiver].process else { return }
     // A worker node answers nobody about the log.
     guard !nodes[receiver].isWorker || !message.isRequest else { return }
@@ -143,10 +154,13 @@ extension NodeCluster {
       let answer = process.states.answer(at: place, offset: offset, state: process.control, now: clock(receiver))
       send(.catchUp(answer.encoded()), from: receiver, to: peer)
     case .askHead: send(.catchUp(CatchUpMessage.reached(process.control.head).encoded()), from: receiver, to: peer)
+    case _ where generation < process.control.generation: break
     case .head:
       let voters = process.believedVoters
       let local = clock(receiver)
-      let isSuccessor = !process.raft.isLeader && process.observer.believesUnknownLeader(voters: voters)
+      let isSuccessor =
+        generation > process.control.generation
+        || !process.raft.isLeader && process.observer.believesUnknownLeader(voters: voters)
       if isSuccessor || voters.isEmpty || voters.contains(peer) { nodes[receiver].process?.heard = (peer, local) }
       feedObserver(receiver, .received(message, from: peer), believingSender: isSuccessor)
     case .entries, .unavailable, .state, .reached: feedObserver(receiver, .received(message, from: peer))

@@ -32,6 +32,8 @@ public struct NodeCluster {
   /// What happened, in words, when it is asked for.
   public internal(set) var story: [String] = []
   public var tellsStory = false
+  /// When a leader last applied an entry.
+  var committedAt: Instant = .zero
   static let cluster = ClusterTag(clusterName: "simulation")
 
   struct Way: Hashable {
@@ -49,6 +51,11 @@ public struct NodeCluster {
     var life = 0
     var pausedUntil = Instant.zero
     var diskFullUntil = Instant.zero
+    var diskStalledUntil: Instant = .zero
+    var diskFailsUntil: Instant = .zero
+    /// A write of the log needs two syncs, and a probe one.
+    var syncTime: Duration = .zero
+    var losesLargePackets: Bool = false
     /// What its monotonic clock shows at time zero: no two hosts' clocks begin alike.
     let origin: Duration
     var wallOffset: Duration = .zero
@@ -83,11 +90,23 @@ public struct NodeCluster {
     var isDraining = false
     /// The term in which this node's role assignment was told that it leads.
     var ledTerm: Term?
-    /// Its disk was full: it takes no part in consensus until there is room.
-    var lacksRoom = false
+    /// Why it takes no part in consensus.
+    var fault: StorageFault?
+    var watch: DiskWatch = DiskWatch()
+    /// Nil stands for a probe. The disk works on the first.
+    var diskJobs: [Persistence?] = []
+    var diskJobSince: Instant = .zero
+    /// Proposals that came during a write, and share the next one.
+    var gathered: [Proposal] = []
+    var rollCall: RollCall
+    var nextCall: Instant
+    var health: ClusterHealth = ClusterHealth()
+    var slowestFollower: Duration = .zero
+    var links: Links = Links()
+    var withdrawal: Withdrawal?
+    let startedAt: Instant
     var timer = Instant.distantFuture
     var snapshotIndex: LogIndex
-    var ledSince: Instant?
     var heard: (leader: NodeName, at: Instant)?
     var nextLook: Instant
     var nextHead: Instant
@@ -113,6 +132,9 @@ public struct NodeCluster {
       self.snapshotIndex = snapshotIndex
       nextLook = clock
       nextHead = clock
+      rollCall = RollCall(at: clock)
+      nextCall = clock
+      startedAt = clock
     }
   }
 
@@ -131,15 +153,17 @@ public struct NodeCluster {
     case renew(RoleRenewal)
     case acknowledge(RoleRenewal)
     case catchUp([UInt8])
+    case rollCall([UInt8])
     /// A command for whoever leads.
     case forward([UInt8], floor: LogIndex?)
     case written(LogIndex, floor: LogIndex)
   }
 
   enum Event {
-    case deliver(Parcel, from: Int, to: Int, life: Int)
+    case deliver(Parcel, Generation, from: Int, to: Int, life: Int)
     case timer(Int, life: Int)
-    case written(Int, life: Int, Persistence)
+    case written(Int, life: Int, Persistence?)
+    case takesHistory(Int, life: Int, ControlState)
     case lookForRoom(Int, life: Int)
     case peersDue(Int, life: Int)
     case start(Int)
@@ -178,6 +202,7 @@ public struct NodeCluster {
     schedule(.change, faults.changeInterval)
     schedule(.fullDisk, faults.fullDiskInterval)
     schedule(.blackout, faults.blackoutInterval)
+    guard !faults.areOfMachines else { return }
     queue.add(.client, at: now + .milliseconds(70))
     queue.add(.workloads, at: now + .milliseconds(90))
   }
@@ -200,7 +225,7 @@ public struct NodeCluster {
 
   // MARK: Looking
 
-  func index(of name: NodeName) -> Int? { nodes.lastIndex { $0.name == name } }
+  func index(of name: NodeName) -> Int? { nodes.firstIndex { $0.name == name } }
   func clock(_ index: Int) -> Instant { now + nodes[index].origin }
   func wall(_ index: Int) -> UInt64 {
     let milliseconds = 1_700_000_000_000 + Int64(now.nanoseconds / 1_000_000)
@@ -218,13 +243,18 @@ public struct NodeCluster {
   /// Whom a node takes for the leader, as a member of the consensus or from outside.
   func knownLeader(_ index: Int) -> NodeName? {
     guard let process = nodes[index].process else { return nil }
-    if let heard = process.heard, clock(index) - heard.at < .seconds(10) { return heard.leader }
-    return process.raft.knownLeader
+    return process.leaderFromOutside(at: clock(index)) ?? process.raft.knownLeader
   }
 
   // MARK: Running
 
   public mutating func run(for duration: Duration) {
+    advance(by: duration)
+    check()
+  }
+
+  /// Leaves out the comparison of all logs, which is costly.
+  mutating func advance(by duration: Duration) {
     let end = now + duration
     while steps < stepsMax, let instant = queue.nextInstant, instant < end, let (_, event) = queue.popFirst() {
       now = max(now, instant)
@@ -234,7 +264,6 @@ public struct NodeCluster {
     }
     now = end
     if steps >= stepsMax { checker.note("bounded work", "more than \(stepsMax) events") }
-    check()
   }
 
   /// Several times what a run takes: more is a storm that the nodes keep up among themselves.
@@ -255,7 +284,9 @@ public struct NodeCluster {
       return queue.add(event, at: nodes[index].pausedUntil)
     }
     switch event {
-    case .deliver(let parcel, let sender, let receiver, let life): deliver(parcel, from: sender, to: receiver, life: life)
+    case .deliver(let parcel, let generation, let sender, let receiver, let life):
+      deliver(parcel, of: generation, from: sender, to: receiver, life: life)
+    case .takesHistory(let index, let life, let state): if nodes[index].life == life { restart(index, with: state) }
     case .timer(let index, let life): timerFired(index, life: life)
     case .written(let index, let life, let persistence): written(index, life: life, persistence)
     case .lookForRoom(let index, let life): lookForRoom(index, life: life)
@@ -276,7 +307,7 @@ public struct NodeCluster {
 
   private func host(of event: Event) -> Int? {
     switch event {
-    case .deliver(_, _, let index, _), .timer(let index, _), .written(let index, _, _), .act(let index, _, _, _): index
+    case .deliver(_, _, _, let index, _), .timer(let index, _), .written(let index, _, _), .act(let index, _, _, _): index
     case .lookForRoom(let index, _), .peersDue(let index, _): index
     default: nil
     }
@@ -292,7 +323,8 @@ public struct NodeCluster {
     nodes[index].life += 1
     narrate("\(nodes[index].name) starts")
     checker.began(nodes[index].name)
-    nodes[index].disk.incarnation = max(wall(index), nodes[index].disk.incarnation + 1)
+    let before = nodes[index].disk.incarnation
+    nodes[index].disk.incarnation = wall(index) > before ? wall(index) : before + 1 + generator.below(65_536)
     let node = nodes[index]
     let incarnation = node.disk.incarnation
     var control = node.disk.raft.snapshot.flatMap { try? ControlState(restoring: $0.state) } ?? ControlState()
@@ -305,8 +337,9 @@ public struct NodeCluster {
         seed: generator.next(), at: clock),
       registry: Registry(owner: node.name, incarnation: incarnation, seed: generator.next(), at: clock),
       raft: raft, control: control, observer: Observer(local: node.name, seed: generator.next()),
-      lease: RoleLease(local: node.name), voters: VoterSelection(target: votersWanted, gracePeriod: .seconds(4)),
+      lease: RoleLease(local: node.name), voters: VoterSelection(target: votersWanted, gracePeriod: faults.voterGracePeriod),
       snapshotIndex: node.disk.raft.snapshot?.position.index ?? .zero, at: clock)
+    openLinks(index)
     updatePeers(index)
     noteHistory(index)
     publishNode(index)
@@ -338,32 +371,33 @@ public struct NodeCluster {
     nodes[index].pausedUntil = .zero
     // A killed process's links end at once where the network lets it be known.
     for other in up where other != index && areLinked(index, other) {
-      feed(other, .linkDown(nodes[index].name, .reset))
-      feedRaft(other, .peerUnreachable(nodes[index].name))
+      guard !faults.areOfMachines || hasLink(other, to: index) else { continue }
+      closeLink(of: other, to: nodes[index].name, .reset)
     }
   }
 
   // MARK: Time
 
   private mutating func timerFired(_ index: Int, life: Int) {
-    guard nodes[index].life == life, nodes[index].process != nil else { return }
-    nodes[index].process?.timer = .distantFuture
+    guard nodes[index].life == life, let process = nodes[index].process, clock(index) >= process.timer else { return }
     let clock = clock(index)
-    feed(index, .tick)
+    if clock >= process.swim.nextDeadline ?? .distantFuture { feed(index, .tick) }
     tickRegistry(index)
-    feedRaft(index, .tick)
-    feedAssignment(index, .tick)
-    feedLease(index, .tick)
-    feedObserver(index, .tick)
-    if let look = nodes[index].process?.nextLook, clock >= look { lookAround(index) }
+    if clock >= process.raft.nextDeadline { feedRaft(index, .tick) }
+    if clock >= process.assignment.nextDeadline { feedAssignment(index, .tick) }
+    if clock >= process.lease.nextDeadline { feedLease(index, .tick) }
+    if clock >= process.observer.nextDeadline { feedObserver(index, .tick) }
+    if clock >= process.nextCall { callRoll(index) }
+    if clock >= process.nextLook { lookAround(index) }
+    process.timer = .distantFuture
     rearm(index)
   }
 
   mutating func rearm(_ index: Int) {
-    guard let process = nodes[index].process else { return }
+    guard let process = nodes[index].process, process.timer > clock(index) else { return }
     var deadline = min(process.raft.nextDeadline, process.assignment.nextDeadline, process.lease.nextDeadline)
-    deadline = min(deadline, process.registry.nextDeadline, process.observer.nextDeadline, process.nextLook)
-    if let swim = process.swim.nextDeadline { deadline = min(deadline, swim) }
+    deadline = min(deadline, process.registry.nextDeadline, process.observer.nextDeadline, process.nextLook, process.nextCall)
+    if let swim = process.swim.nextDeadline, process.withdrawal != .copy { deadline = min(deadline, swim) }
     let local = max(deadline, clock(index) + .milliseconds(1))
     guard local < process.timer else { return }
     nodes[index].process?.timer = local
@@ -382,6 +416,8 @@ public struct NodeCluster {
     announceAuthority(index)
     updatePeers(index)
     forgetTheRemoved(index)
+    tendLinks(index)
+    forgetFormerVoters(index)
     if let process = nodes[index].process, process.control.posture(of: nodes[index].name) == .leaving, !process.isDeparting {
       propose(.setPosture(nodes[index].name, .active), by: index)
     }

@@ -26,6 +26,10 @@ public struct NodeFaults: Sendable {
   /// Chance that a leader dies before anything is decided.
   public var firstLeaderDies = 0.0
 
+  var voterGracePeriod: Duration = .seconds(4)
+  /// A `MachineRun` is the client, and links have handshakes and timeouts.
+  var areOfMachines: Bool = false
+
   /// What operators do.
   public enum Operators: Sendable {
     case everything
@@ -89,6 +93,8 @@ public struct NodeFaultCounts: Sendable, Equatable {
   public var entriesPulled = 0
   public var voterChanges = 0
   public var firstLeadersLost = 0
+  var historiesGivenUp: Int = 0
+  var linksJammed: Int = 0
 
   public init() {}
 }

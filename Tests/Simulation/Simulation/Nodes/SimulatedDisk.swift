@@ -11,6 +11,7 @@ public struct SimulatedDisk: Sendable {
   public var incarnation: UInt64 = 0
   /// The control state as last saved; may be older than the log.
   public var control: ControlState?
+  var isMarkedAsCopy: Bool = false
   var addresses = AddressBook()
   /// The node's own certificate authority: lost only with the whole disk.
   public var authority: [UInt8]
@@ -20,6 +21,15 @@ public struct SimulatedDisk: Sendable {
   public init(authority: [UInt8]) { self.authority = authority }
 
   public mutating func write(_ persistence: Persistence) { log.write(persistence) }
+
+  /// As `OfflineRecovery.replaceHistory`.
+  mutating func replaceHistory(by state: ControlState, of node: NodeName) {
+    control = state
+    guard raft.last.index > .zero || state.configuration.contains(node) else { return }
+    var replaced = RecoveredState()
+    replaced.write(Persistence(replacingLogBy: state, after: raft.hardState))
+    log.forget(replaced)
+  }
 
   /// An entry rots, or the log comes back older than it was. Returns false when nothing was lost.
   public mutating func corrupt(_ generator: inout SeededGenerator) -> Bool {

@@ -90,7 +90,7 @@ struct SimulatedTrials {
     for (name, question) in questions.sorted(by: { $0.key < $1.key }) {
       guard let peer = stage.reach(name, from: index), let process = processes[peer] else { continue }
       answers[name] = processes[peer]?.ledger.answer(to: question, at: stage.cluster.clock(peer))
-      let trouble = stage.cluster.nodes[peer].process?.lacksRoom == true ? "its disk is full" : nil
+      let trouble = stage.cluster.nodes[peer].process?.takesPart == false ? "its disk is full" : nil
       answers[name]?.add(life: UInt64(process.life), served: process.served?.number, trouble: trouble)
     }
     return answers

@@ -11,7 +11,8 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     var peers: () -> [NodeName]
     var apply: ([LogEntry]) -> Void
     var install: (ControlState) -> Void
-    var diverged: () -> Void
+    /// The voters have this state, which is of another history.
+    var diverged: (ControlState) -> Void
     var leaderHeard: () -> Void
     var gracePeriod: () -> Duration = { .zero }
   }
@@ -99,8 +100,12 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     return Set(status.configuration.members).subtracting(status.absentMembers(at: EventLoop.monotonicNow()))
   }
 
-  /// - Parameter isPaced: the peer is no control node.
-  func receive(_ bytes: [UInt8], from peer: NodeName, isPaced: Bool) {
+  func takeState(of leader: NodeName) { feed(.diverged(from: leader)) }
+
+  /// - Parameters:
+  ///   - isPaced: the peer is no control node.
+  ///   - generation: the peer's. A later one has voters that this node cannot know.
+  func receive(_ bytes: [UInt8], from peer: NodeName, of generation: Generation, isPaced: Bool) {
     guard let message = try? CatchUpMessage(decoding: bytes) else { return }
     if workerCount != raft.state.rights.workers.count { peersChanged() }
     let now = EventLoop.monotonicNow()
@@ -112,8 +117,9 @@ final class ObserverDriver: TimerHandler, TurnHandler {
         arm()
       }
     case .askHead: respond(to: message, of: peer, isPaced: false)
+    case _ where generation < raft.state.generation: break
     case .head:
-      let isSuccessor = !raft.isLeader && observer.believesUnknownLeader(voters: voters)
+      let isSuccessor = generation > raft.state.generation || !raft.isLeader && observer.believesUnknownLeader(voters: voters)
       if isSuccessor || believesAnyone || voters.contains(peer) {
         let isNew = heard?.leader != peer
         heard = (peer, now)
@@ -157,8 +163,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
       case .send(let message, let peer): send(message, to: peer)
       case .apply(let entries): outputs.apply(entries)
       case .install(let state, let diverged):
-        if diverged { outputs.diverged() }
-        outputs.install(state)
+        if diverged { outputs.diverged(state) } else { outputs.install(state) }
       case .distrusted: rejectedPeers &+= 1
       }
     }

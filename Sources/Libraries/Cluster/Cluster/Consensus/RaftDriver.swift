@@ -16,9 +16,12 @@ final class RaftDriver: TimerHandler, TurnHandler {
     var settling: () -> Void
     var restored: () -> Void
     var leadershipChanged: () -> Void
-    var failed: (String) -> Void
-    /// Called when a reported failure is over.
-    var recovered: () -> Void
+    /// Nil when the fault is over.
+    var faultChanged: (StorageFault?) -> Void
+    /// The log of that leader contradicts this node's.
+    var contradicted: (NodeName) -> Void = { _ in }
+    /// The leader has sent this state, which is of another history.
+    var diverged: (ControlState) -> Void = { _ in }
     var gracePeriod: () -> Duration = { .zero }
   }
 
@@ -38,9 +41,11 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private var nextEffect = 0
   private var isPersisting = false
   private var isPerforming = false
-  private var hasFailed = false
-  /// The disk is full: this server takes no part until there is room again.
-  private var lacksRoom = false
+  let disk: WatchedDisk
+  /// Why this server has left the consensus. Unless it cannot read the log, it follows from outside meanwhile.
+  private(set) var fault: StorageFault? { didSet { if fault != oldValue { outputs.faultChanged(fault) } } }
+  /// The state takes no more entries in this process.
+  private var isFrozen: Bool = false
   private var isStopped = false
 
   private var nextToken: UInt64 = 0
@@ -69,6 +74,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     self.loop = loop
     self.storage = storage
     self.outputs = outputs
+    disk = WatchedDisk(storage, on: loop)
     state =
       try storage.recovered.snapshot.map { (snapshot) throws(ControlStateError) in try ControlState(restoring: snapshot.state) }
       ?? ControlState()
@@ -103,8 +109,9 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   var status: RaftStatus { raft.status }
   var isLeader: Bool { raft.isLeader }
+  var logCoversState: Bool { raft.covers(state.applied) }
   /// False while this node's disk lets it promise nothing.
-  var takesPart: Bool { !hasFailed && !lacksRoom }
+  var takesPart: Bool { fault == nil && !isFrozen }
   func holdsLease(at now: Instant) -> Bool { raft.holdsLease(at: now) }
 
   // MARK: Requests
@@ -152,7 +159,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   /// Asks for the revision that holds all that was decided before this call; this node has to lead.
   func readRevision(completion: @escaping ReadCompletion) {
-    guard !isStopped, !hasFailed else { return completion(.failure(MeshError(.unavailable, "this node decides nothing"))) }
+    guard !isStopped, takesPart else { return completion(.failure(MeshError(.unavailable, "this node decides nothing"))) }
     let token = makeToken()
     reads[token] = completion
     feed(.read(token))
@@ -167,9 +174,8 @@ final class RaftDriver: TimerHandler, TurnHandler {
     feed(.changeConfiguration(makeToken(), change))
   }
 
-  /// Takes committed entries that another node gave; false when they do not follow on the state.
+  /// Takes committed entries that another node gave.
   func follow(_ entries: [LogEntry]) {
-    guard !hasFailed else { return }
     for entry in entries { take(entry) }
     tellProposers()
     noteHistory()
@@ -177,7 +183,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   /// Takes a whole state that a voter gave.
   func follow(_ whole: ControlState) {
-    guard !hasFailed else { return }
+    guard !isFrozen else { return }
     state = whole
     recent = RecentEntries(after: whole.head)
     noteHistory()
@@ -185,13 +191,14 @@ final class RaftDriver: TimerHandler, TurnHandler {
   }
 
   func receive(_ bytes: [UInt8], from peer: NodeName) {
-    guard let message = try? RaftMessage(decoding: bytes) else { return }
+    guard effects.count - nextEffect < ClusterLimits.effectsWaitingMax, let message = try? RaftMessage(decoding: bytes) else {
+      return
+    }
     feed(.received(message, from: peer))
   }
 
   func feed(_ input: RaftInput) {
-    guard !hasFailed || input == .storageFailed else { return refuse(input) }
-    raft.gracePeriod = outputs.gracePeriod() / 2
+    raft.gracePeriod = outputs.gracePeriod()
     raft.handle(input, at: EventLoop.monotonicNow(), into: &effects)
     perform()
     arm()
@@ -200,13 +207,6 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private func makeToken() -> RequestToken {
     nextToken &+= 1
     return RequestToken(nextToken)
-  }
-
-  private func refuse(_ input: RaftInput) {
-    guard case .propose(let list) = input else { return }
-    for proposal in list {
-      proposals.removeValue(forKey: proposal.token)?(.failure(MeshError(.unavailable, "the Raft storage of this node failed")))
-    }
   }
 
   private func arm() {
@@ -251,80 +251,88 @@ final class RaftDriver: TimerHandler, TurnHandler {
     // An earlier effect has applied all entries up to the index of the read.
     case .readReady(let token, _): reads.removeValue(forKey: token)?(.success(state.revision))
     case .configurationChanged: outputs.leadershipChanged()
-    case .failed(let failure):
-      outputs.failed(failure.description)
-      fail(everyoneWith: MeshError(.unavailable, failure.description))
+    case .diverged(let leader):
+      withdraw(because: "the log of this node contradicts the leader's")
+      outputs.contradicted(leader)
+      reopen(ClusterLimits.roomBackoff)
     }
   }
 
   private func persist(_ persistence: Persistence) {
     isPersisting = true
-    let done = LoopBound(self, on: loop)
-    storage.write(persistence) { error in
-      done.loop.post { done.value.persisted(error) }
-    }
-  }
-
-  private func persisted(_ error: (any Error)?) {
-    isPersisting = false
-    if case .full(_, let detail)? = error as? StorageError { return loseRoom(detail) }
-    if let error {
-      // A promise may be lost, so no later effect may run (RaftEffect's contract).
-      effects.removeAll()
-      nextEffect = 0
-      hasFailed = true
-      outputs.failed("writing the Raft log: \(error)")
-      feed(.storageFailed)
-      return
-    }
-    perform()
-    if !isPersisting { proposeGathered() }
-    arm()
-  }
-
-  // MARK: Full disks
-
-  /// The disk has no room for a write. Nothing of it is there, and nothing that was to come after it happens: for the others it is as
-  /// if this server had crashed, and it begins anew with what the disk holds once there is room.
-  private func loseRoom(_ detail: String) {
-    effects.removeAll()
-    nextEffect = 0
-    lacksRoom = true
-    outputs.failed("the disk of this node is full (\(detail)): it decides nothing with the others until there is room again")
-    feed(.storageFull)
-    // The notice of the lost leadership may be among the effects that were dropped.
-    outputs.leadershipChanged()
-    fail(
-      everyoneWith: MeshError(.unavailable, "the disk of this node is full; the change may come into force all the same"))
-    lookForRoom(ClusterLimits.roomBackoff)
-  }
-
-  private func lookForRoom(_ backoff: Backoff) {
-    var backoff = backoff
-    let delay = backoff.next()
-    loop.schedule(after: delay) { [weak self, backoff] in
-      guard let self, !isStopped, lacksRoom else { return }
-      let done = LoopBound(self, on: loop)
-      storage.recover { result in done.loop.post { done.value.foundRoom(result, backoff) } }
-    }
-  }
-
-  private func foundRoom(_ result: Result<RecoveredState?, StorageError>, _ backoff: Backoff) {
-    guard !isStopped, lacksRoom else { return }
-    switch result {
-    case .success(nil), .failure(.full): lookForRoom(backoff)
-    case .failure(let error):
-      hasFailed = true
-      outputs.failed("reading the Raft log again: \(error)")
-    case .success(let recovered?):
-      lacksRoom = false
-      raft = makeRaft(recovered)
-      noteHistory()
-      snapshotIndex = recovered.snapshot?.position.index ?? .zero
-      outputs.recovered()
+    disk.write(persistence) { [self] error in
+      isPersisting = false
+      if let error { return diskFailed(error) }
+      perform()
+      if !isPersisting { proposeGathered() }
       arm()
     }
   }
+
+  // MARK: Leaving the consensus
+
+  func probeDisk() {
+    guard takesPart, !isStopped else { return }
+    disk.probeIfDue(isVoter: raft.status.configuration.isVoter(raft.local)) { [self] error in
+      if let error, !isStopped { diskFailed(error) }
+    }
+  }
+
+  /// Ends this process's part in the log, and keeps its state as it is.
+  func freeze(because reason: String) {
+    isFrozen = true
+    withdraw(because: reason)
+  }
+
+  /// For the others it is as if this server had crashed: nothing happens that was to follow a write (`RaftEffect`'s contract).
+  private func withdraw(because reason: String) {
+    effects.removeAll()
+    nextEffect = 0
+    feed(.withdraw)
+    // The notice of the lost leadership may be among the effects that were dropped.
+    outputs.leadershipChanged()
+    fail(everyoneWith: MeshError(.unavailable, "\(reason); the change may come into force all the same"))
+  }
+
+  private func diskFailed(_ error: any Error) {
+    guard case .full(_, let detail)? = error as? StorageError else {
+      withdraw(because: "the disk of this node has failed")
+      fault = .failed("\(error)")
+      return
+    }
+    guard fault == nil else { return }
+    withdraw(because: "the disk of this node is full")
+    fault = .full(detail)
+    reopen(ClusterLimits.roomBackoff)
+  }
+
+  /// Begins anew with what the disk holds, once that has room.
+  private func reopen(_ backoff: Backoff) {
+    var backoff = backoff
+    let delay = backoff.next()
+    loop.schedule(after: delay) { [weak self, backoff] in
+      guard let self, !isStopped else { return }
+      let done = LoopBound(self, on: loop)
+      storage.recover { result in done.loop.post { done.value.reopened(result, backoff) } }
+    }
+  }
+
+  private func reopened(_ result: Result<RecoveredState?, StorageError>, _ backoff: Backoff) {
+    if case .failed? = fault { return }
+    guard !isStopped, !isFrozen, raft.status.state == .stopped else { return }
+    switch result {
+    case .success(nil), .failure(.full): reopen(backoff)
+    case .failure(let error): diskFailed(error)
+    case .success(let recovered?):
+      raft = makeRaft(recovered)
+      noteHistory()
+      snapshotIndex = recovered.snapshot?.position.index ?? .zero
+      fault = nil
+      arm()
+    }
+  }
+
+  // MARK: Applying
 
   private func apply(_ entries: [LogEntry]) {
     // Entries that were pulled from other nodes before this node's log had them are not applied twice.
@@ -334,7 +342,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   }
 
   private func take(_ entry: LogEntry) {
-    guard !hasFailed else { return }
+    guard !isFrozen else { return }
     let result: AppliedEntry
     do { result = try state.apply(entry) } catch { return stopApplying(error) }
     recent.append(entry, history: state.history)
@@ -387,7 +395,10 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private func install(_ snapshot: Snapshot) {
     snapshotIndex = snapshot.position.index
     if snapshot.position.index > state.applied.index {
-      do { state = try ControlState(restoring: snapshot.state) } catch { return stopApplying(error) }
+      let arrived: ControlState
+      do { arrived = try ControlState(restoring: snapshot.state) } catch { return stopApplying(error) }
+      guard arrived.continues(state) else { return outputs.diverged(arrived) }
+      state = arrived
       recent = RecentEntries(after: state.head)
     }
     // The entries of these proposals, or others in their place, are inside the snapshot: nobody will say which.
@@ -403,11 +414,8 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   /// Later effects would build on a state that this node does not have.
   private func stopApplying(_ error: ControlStateError) {
-    hasFailed = true
-    effects.removeAll()
-    nextEffect = 0
-    outputs.failed(error.description)
-    fail(everyoneWith: MeshError(.unavailable, error.description))
+    freeze(because: error.description)
+    fault = .unreadable(error.description)
   }
 
   private func reject(_ token: RequestToken, _ reason: RejectionReason) {
@@ -424,21 +432,5 @@ final class RaftDriver: TimerHandler, TurnHandler {
     reads = [:]
     for completion in waiting { completion(.failure(error)) }
     for completion in reading { completion(.failure(error)) }
-  }
-}
-
-extension MeshError {
-  init(_ reason: RejectionReason) {
-    switch reason {
-    case .notLeader(let hint):
-      self.init(.notHolder, "this node is not the Raft leader" + (hint.map { "; \($0) is" } ?? ""))
-    case .transferring: self.init(.unavailable, "leadership is being handed over")
-    case .overloaded: self.init(.overloaded, "too much waits for a majority of the voters")
-    case .tooLarge(let bytes): self.init(.tooLarge, "the change has \(bytes) bytes; at most \(RaftLimits.commandBytesMax)")
-    case .changeInProgress: self.init(.conflict, "another change of the voters is in progress", retryable: true)
-    case .notCaughtUp: self.init(.conflict, "the node has not caught up yet", retryable: true)
-    case .wouldLoseQuorum: self.init(.invalid, "the change would leave fewer live voters than a majority")
-    case .invalidChange: self.init(.invalid, "the node is already so, or there are too many")
-    }
   }
 }

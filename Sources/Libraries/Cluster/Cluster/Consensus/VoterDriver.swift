@@ -9,13 +9,14 @@ final class VoterDriver {
   private let local: ClusterLocal
   private let raft: RaftDriver
   private let members: () -> [Member]
-  private var ledSince: Instant?
+  private let rollCall: RollCallDriver
   private var isStopped = false
 
-  init(loop: EventLoop, local: ClusterLocal, raft: RaftDriver, members: @escaping () -> [Member]) {
+  init(loop: EventLoop, local: ClusterLocal, raft: RaftDriver, rollCall: RollCallDriver, members: @escaping () -> [Member]) {
     self.loop = loop
     self.local = local
     self.raft = raft
+    self.rollCall = rollCall
     self.members = members
   }
 
@@ -33,12 +34,9 @@ final class VoterDriver {
   /// Takes one step, if this node leads and one is due.
   func step() {
     let now = EventLoop.monotonicNow()
-    guard raft.isLeader else { return ledSince = nil }
-    let since = ledSince ?? now
-    ledSince = since
     guard raft.holdsLease(at: now) else { return }
     let status = raft.status
-    let candidates = candidates(now: now, since: since)
+    let candidates = candidates(status, at: now)
     if candidates.contains(where: { $0.name == local.name && $0.isGoing }),
       status.followers.contains(where: { $0.isActive && status.configuration.isVoter($0.name) })
     {
@@ -55,22 +53,16 @@ final class VoterDriver {
     if let change { raft.change(change) }
   }
 
-  /// Every node that is or may be a member. One that was never seen is counted as absent since this node leads.
-  private func candidates(now: Instant, since: Instant) -> [VoterCandidate] {
+  /// Every node that is or may be a member.
+  private func candidates(_ status: RaftStatus, at now: Instant) -> [VoterCandidate] {
     let control = raft.state
     let seen = Dictionary(members().map { ($0.name, $0) }) { first, _ in first }
     var names = Set(seen.keys).union(local.seeds.map(\.name)).union(control.trust.nodes)
     names.insert(local.name)
     return names.sorted().map { name in
-      let member = seen[name]
-      let isLive = member?.state.isLive ?? false
-      // Another node's certificate authority has to be known before it may vote.
-      let isTrusted = control.trust.nodes.contains(name)
-      return VoterCandidate(
-        name: name, isAlive: name == local.name || (member?.state == .alive && isTrusted),
-        absence: isLive || name == local.name ? .zero : now - max(member?.since ?? since, since),
-        isGoing: control.posture(of: name) != .active, zone: Self.zone(member?.locality ?? ""),
-        isWorker: control.rights.isWorker(name))
+      VoterCandidate(
+        name, runs: seen[name]?.state == .alive, zone: Self.zone(seen[name]?.locality ?? ""), raft: status, state: control,
+        roll: rollCall.health.roll, at: now)
     }
   }
 

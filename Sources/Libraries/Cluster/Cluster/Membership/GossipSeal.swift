@@ -27,7 +27,8 @@ final class GossipSeal {
   }
 
   private let cluster: DNSLabel
-  private let life: UInt64
+  /// It rises with the incarnation, above that of an earlier process whose clock was ahead.
+  var life: UInt64
   private let secretKey: Key?
   private var ring: [Key] = []
   var pairs: PairKeys?
@@ -108,7 +109,7 @@ final class GossipSeal {
   }
 
   /// The message, or nil from a stranger or when it has come before.
-  func open(_ datagram: ArraySlice<UInt8>) -> SWIMMessage? {
+  func open(_ datagram: ArraySlice<UInt8>, isBarred: (NodeName) -> Bool = { _ in false }) -> SWIMMessage? {
     guard let (cipher, headBytes, sender) = opening(datagram),
       let opened = cipher.open(
         datagram.dropFirst(headBytes + AEAD.nonceBytes), nonce: datagram.dropFirst(headBytes).prefix(AEAD.nonceBytes),
@@ -124,7 +125,7 @@ final class GossipSeal {
       unreadable &+= 1
       return nil
     }
-    guard message.sender == sender ?? message.sender else {
+    guard message.sender == sender ?? message.sender, !isBarred(message.sender) else {
       strangers &+= 1
       return nil
     }

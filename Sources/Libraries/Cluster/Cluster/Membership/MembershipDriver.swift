@@ -13,6 +13,8 @@ final class MembershipDriver: EventHandler, TimerHandler {
     var incarnationRaised: (UInt64) -> Void
     var registryDiffers: (NodeName, UInt64) -> Void
     var leaveCompleted: () -> Void
+    /// Whether the links refuse the process that has that name at that host.
+    var isBarred: (NodeName, _ host: String) -> Bool
   }
 
   /// What arrived and could not be used, for the metrics page.
@@ -24,7 +26,6 @@ final class MembershipDriver: EventHandler, TimerHandler {
     return sum
   }
   private var refused = GossipRefusals()
-  private var excluded: Set<NodeName> = []
   private var pings = UnansweredPings()
   private(set) var digests: DigestWatch = DigestWatch()
   private var allowance = WorkerAllowance()
@@ -42,8 +43,10 @@ final class MembershipDriver: EventHandler, TimerHandler {
   private let outputs: Outputs
   private var swim: SWIM
   private var listed: [Member]?
+  private var listedPeers: [NodeName]?
   private var registrations: [Registration] = []
   private var timer: TimerToken?
+  private var isStopped: Bool = false
   private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: ClusterLimits.datagramBytesMax, alignment: 8)
 
   /// Binds the gossip port at once, so that a port in use is told before anything starts.
@@ -61,6 +64,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   deinit { buffer.deallocate() }
 
   func start() throws(SystemError) {
+    guard !isStopped else { return }
     for port in ports { registrations.append(try loop.register(port.socket.descriptor, self)) }
   }
 
@@ -72,14 +76,15 @@ final class MembershipDriver: EventHandler, TimerHandler {
   }
 
   func stop() {
+    isStopped = true
     for registration in registrations { loop.deregister(registration) }
     registrations = []
     if let timer { loop.cancel(timer) }
     timer = nil
   }
 
-  /// Takes no gossip from these nodes: they belong to another cluster.
-  func exclude(_ nodes: Set<NodeName>) { excluded = nodes }
+  /// A process that is refused may have sent datagrams under the name, and those of the member would then count as replays.
+  func forgetDatagrams(of node: NodeName) { seal.forget(node) }
 
   /// The gossip keys of the log, oldest first.
   func take(_ keys: [GossipKey]) { seal.take(keys, at: EventLoop.monotonicNow()) }
@@ -118,7 +123,9 @@ final class MembershipDriver: EventHandler, TimerHandler {
   }
   var livePeers: [NodeName] {
     let local: NodeName = swim.local.name
-    return members.compactMap { $0.state.isLive && $0.name != local ? $0.name : nil }
+    let all: [NodeName] = listedPeers ?? members.compactMap { $0.state.isLive && $0.name != local ? $0.name : nil }
+    listedPeers = all
+    return all
   }
   var memberCount: Int { swim.memberCount }
   var liveCount: Int { swim.liveCount }
@@ -129,6 +136,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   var unreachedByUDP: [NodeName] { members.filter { $0.state == .alive && pings.isSilent($0.name) }.map(\.name) }
 
   func feed(_ input: SWIM.Input) {
+    guard !isStopped else { return }
     var effects: [SWIM.Effect] = []
     let now: Instant = EventLoop.monotonicNow()
     swim.handle(input, at: now, into: &effects)
@@ -142,6 +150,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     for case .memberChanged(let change) in effects {
       changes.append(change)
       listed = nil
+      listedPeers = nil
       guard let name = change.name else { continue }
       peers.update(name, to: change.new?.hosts ?? seeds.first { $0.name == name }?.hosts)
       pings.forget(name)
@@ -171,6 +180,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     case .memberChanged: break
     case .incarnationRaised(let incarnation):
       listed = nil
+      seal.life = incarnation
       outputs.incarnationRaised(incarnation)
     case .registryDiffers(let node, let digest): outputs.registryDiffers(node, digest)
     case .claimRejected: refused.claims &+= 1
@@ -211,8 +221,9 @@ final class MembershipDriver: EventHandler, TimerHandler {
       refused.unreadable &+= 1
       return
     }
-    guard let message = seal.open(Array(UnsafeRawBufferPointer(rebasing: buffer[..<count]))[...]) else { return }
-    guard !excluded.contains(message.sender) else { return refused.claims &+= 1 }
+    let datagram = Array(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+    let host = sender.ip.map { "\($0)" } ?? address.host
+    guard let message = seal.open(datagram[...], isBarred: { outputs.isBarred($0, host) }) else { return }
     guard admits(bytes: count, from: message.sender) else { return }
     pings.received(message)
     answering = (address, message.sender)

@@ -23,10 +23,8 @@ final class ProgressDriver {
   }
 
   func advance(to progress: NodeProgress) {
-    let before: NodeProgress? = table.updateValue(progress, forKey: local)
-    if before?.revisionServed != progress.revisionServed || before?.trustBundleVersion != progress.trustBundleVersion {
-      told = []
-    }
+    // A row that is written again after a reload has the numbers of its first writing, and would win over the last report.
+    if table.updateValue(progress, forKey: local) != progress { told = [] }
   }
 
   func tell(_ voters: [NodeName]) {

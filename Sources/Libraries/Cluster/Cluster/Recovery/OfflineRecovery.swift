@@ -1,5 +1,4 @@
 import Consensus
-import Glibc
 import Primitives
 
 /// What is done to the data directory of a node that does not run.
@@ -11,53 +10,34 @@ public enum OfflineRecovery {
     let lock = try DirectoryLock(directory: directory)
     defer { withExtendedLifetime(lock) {} }
     let store = try RaftStore(directory: directory, cluster: cluster, node: node)
-    let snapshot = Snapshot(position: state.applied, configuration: state.configuration, state: state.snapshot())
-    try store.write(Persistence(hardState: HardState(term: state.applied.term), snapshot: snapshot, resetsLog: true))
+    try store.write(Persistence(replacingLogBy: state, after: HardState()))
   }
 
-  /// How far a node's log goes, and whom it takes for voters.
-  public struct LogEnd: Sendable {
-    public let last: LogPosition
-    public let voters: [NodeName]
-    /// The disk has lost entries that this node had promised to keep.
-    public let lacksEntries: Bool
-  }
-
-  /// Reads how far the log of a node goes.
-  public static func logEnd(directory: String, cluster: String, node: NodeName) throws(StorageError) -> LogEnd {
+  /// The Raft log of a node, and the state that it has applied, which may reach further.
+  public static func read(
+    directory: String, cluster: String, node: NodeName
+  ) throws(StorageError) -> (log: RecoveredState, applied: ControlState?) {
     let lock = try DirectoryLock(directory: directory)
     defer { withExtendedLifetime(lock) {} }
-    return end(of: try RaftStore(directory: directory, cluster: cluster, node: node).load(acceptsLoss: true))
+    let log = try RaftStore(directory: directory, cluster: cluster, node: node).load(acceptsLoss: true)
+    return (log, try? LocalStore(directory: directory).controlState())
   }
 
-  /// Makes this node the only voter, by an entry behind all that it holds: what others had decided beyond that is lost.
-  public static func becomeOnlyVoter(
-    directory: String, cluster: String, node: NodeName
-  ) throws(StorageError) -> LogEnd {
+  /// Puts a state in the place of the node's history.
+  public static func replaceHistory(
+    by state: ControlState, directory: String, cluster: String, node: NodeName
+  ) throws(StorageError) {
     let lock = try DirectoryLock(directory: directory)
     defer { withExtendedLifetime(lock) {} }
     let store = try RaftStore(directory: directory, cluster: cluster, node: node)
     let found = try store.load(acceptsLoss: true)
-    let before = end(of: found)
-    // What was applied was decided, and may reach further than what is left of the log.
-    let known = try? LocalStore(directory: directory).controlState()
-    let state = known.flatMap { $0.applied.index > before.last.index ? $0 : nil }
-    let last = state?.applied ?? before.last
-    let term = Term(max(found.hardState.term.number, last.term.number) &+ 1)
-    let entry = LogEntry(index: last.index.next, term: term, payload: .configuration(ClusterConfiguration(voters: [node])))
-    let snapshot = state.map { Snapshot(position: $0.applied, configuration: $0.configuration, state: $0.snapshot()) }
-    try store.write(
-      Persistence(
-        hardState: HardState(term: term, vote: node), snapshot: snapshot, resetsLog: snapshot != nil, entries: [entry]))
-    try store.forgetHealing()
-    return before
-  }
-
-  private static func end(of found: RecoveredState) -> LogEnd {
-    var configuration = found.snapshot?.configuration ?? ClusterConfiguration()
-    for case .configuration(let later) in found.entries.map(\.payload) { configuration = later }
-    return LogEnd(
-      last: found.entries.last?.position ?? found.snapshot?.position ?? .zero, voters: configuration.voters,
-      lacksEntries: found.healUntil != nil)
+    if found.last.index > .zero || state.configuration.contains(node) {
+      try store.write(Persistence(replacingLogBy: state, after: found.hardState))
+      try store.forgetHealing()
+    }
+    do { try LocalStore(directory: directory).keep(state.snapshot()) } catch {
+      // The next start sets a damaged file aside.
+      guard case .corrupt = error else { throw error }
+    }
   }
 }

@@ -54,6 +54,11 @@ public final class NodeStorage: Sendable {
     }
   }
 
+  /// Syncs the disk of the Raft log in the order of `write`, and changes nothing.
+  func probe(writing: Bool, completion: @escaping @Sendable ((any Error)?) -> Void) {
+    executor.run { completion(self.stores.withLock { Self.attempt($0) { try $0.raft.probe(writing: writing) } }) }
+  }
+
   /// Encodes the state of a snapshot and, if it is large, writes it ahead, so that `write` only has to refer to it.
   func stageSnapshot(
     at index: LogIndex, encode: @escaping @Sendable () -> [UInt8], completion: @escaping @Sendable ([UInt8], Digest) -> Void

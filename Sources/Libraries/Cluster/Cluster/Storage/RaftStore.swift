@@ -110,6 +110,12 @@ final class RaftStore {
     try marks.write(mark, isSynced: mark.hardState != before)
   }
 
+  /// - Parameter writing: also writes a page. That measures a throttled disk, but would wear a healthy one.
+  func probe(writing: Bool) throws(StorageError) {
+    if writing { try marks.write(mark, isSynced: false) }
+    try marks.sync()
+  }
+
   private func commit(_ persistence: Persistence) throws(StorageError) {
     try database.transaction { () throws(StorageError) in
       if let snapshot = persistence.snapshot { try write(snapshot, resetsLog: persistence.resetsLog) }

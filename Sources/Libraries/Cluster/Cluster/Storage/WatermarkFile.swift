@@ -46,9 +46,13 @@ final class WatermarkFile {
     let offset = latest == nil ? 0 : Int(truncatingIfNeeded: sequence % UInt64(Self.slots)) * Self.slotBytes
     let count = bytes.withUnsafeBytes { pwrite(descriptor, $0.baseAddress, $0.count, off_t(offset)) }
     guard count == bytes.count else { throw .full(file: file, detail: String(cString: strerror(count < 0 ? errno : ENOSPC))) }
-    if isSynced || latest == nil, fdatasync(descriptor) < 0 { throw .io(file: file, detail: String(cString: strerror(errno))) }
+    if isSynced || latest == nil { try sync() }
     sequence &+= 1
     latest = mark
+  }
+
+  func sync() throws(StorageError) {
+    guard fdatasync(descriptor) == 0 else { throw .io(file: file, detail: String(cString: strerror(errno))) }
   }
 
   private func read(_ slot: Int) -> (UInt64, Watermark)? {

@@ -137,12 +137,12 @@ extension CatchUpMessage {
 }
 
 extension CatchUpMessage.Head {
-  fileprivate func encode(to writer: inout ByteWriter) {
+  func encode(to writer: inout ByteWriter) {
     writer.varint(index.number)
     writer.raw(digest.bytes)
   }
 
-  fileprivate init(from reader: inout ByteReader) throws(ByteError) {
+  init(from reader: inout ByteReader) throws(ByteError) {
     index = LogIndex(try reader.boundedNumber())
     digest = try Digest(from: &reader)
   }

@@ -11,6 +11,8 @@ public struct Observer: Sendable, Equatable {
     /// Live members besides this node, sorted.
     case peers([NodeName])
     case received(CatchUpMessage, from: NodeName)
+    /// That leader has found that this node has another history.
+    case diverged(from: NodeName)
   }
 
   public enum Effect: Sendable, Equatable {
@@ -39,6 +41,8 @@ public struct Observer: Sendable, Equatable {
     var until: Instant
     var index: LogIndex?
     var total = 0
+    /// The state is taken even if it is an earlier one, or this node's own: then its log has to go.
+    var isForced: Bool = false
     var bytes: [UInt8] = []
   }
 
@@ -57,6 +61,8 @@ public struct Observer: Sendable, Equatable {
   }
   private var targetHead: CatchUpMessage.Head?
   private var targetVoter: NodeName?
+  /// Only a leader's word makes this node give up its history: two voters that ask each other would swap theirs.
+  private var isTargetOfLeader: Bool = false
   private var pull: Pull?
   private var transfer: Transfer?
   private var distrusted: [NodeName: Instant] = [:]
@@ -95,10 +101,19 @@ public struct Observer: Sendable, Equatable {
       if isLost(transfer?.voter) { transfer = nil }
       // Its successor says how far the log is.
       if isLost(targetVoter), pull == nil { target = nil }
+    case .diverged(let leader):
+      guard transfer?.isForced != true else { break }
+      pull = nil
+      transfer = Transfer(voter: leader, until: now + timeout, isForced: true)
+      effects.append(.send(.pullState(at: nil, offset: 0), to: leader))
     case .received(.head(let head), let peer), .received(.reached(let head), let peer):
       if believesAnyone || voters.contains(peer) {
         heardAt = now
-        if head.index > targetHead?.index ?? .zero { target = (head, peer) }
+        if head.index > targetHead?.index ?? .zero {
+          target = (head, peer)
+          isTargetOfLeader = input == .received(.head(head), from: peer)
+          if mutated(.noHashForVoters), voters.contains(local) { isTargetOfLeader = false }
+        }
       } else if head.index > state.applied.index {
         ask(voters, at: now, into: &effects)
       }
@@ -229,7 +244,7 @@ public struct Observer: Sendable, Equatable {
     guard var transfer, transfer.voter == peer else { return }
     if transfer.index != piece.index {
       guard piece.offset == 0 else { return }
-      transfer = Transfer(voter: peer, until: now, index: piece.index, total: piece.total)
+      transfer = Transfer(voter: peer, until: now, index: piece.index, total: piece.total, isForced: transfer.isForced)
     }
     guard piece.total == transfer.total, piece.offset == transfer.bytes.count, piece.total <= RaftLimits.snapshotBytesMax
     else { return }
@@ -242,16 +257,16 @@ public struct Observer: Sendable, Equatable {
       }
       return
     }
+    let isOfLeader = transfer.isForced || isTargetOfLeader && peer == targetVoter
     self.transfer = nil
     target = nil
     guard let arrived = try? ControlState(restoring: transfer.bytes) else {
       return effects.append(.distrusted(peer))
     }
     // The log that this node takes part in may have been quicker: nothing that it has decided is taken back.
-    guard arrived.applied.index >= state.applied.index else { return }
-    let isSamePlace = arrived.applied.index == state.applied.index
-    if isSamePlace, arrived.history == state.history { return }
-    // Histories that part at one place: as after a recovery without quorum.
-    effects.append(.install(arrived, diverged: isSamePlace))
+    guard transfer.isForced || arrived.applied.index >= state.applied.index && arrived.head != state.head else { return }
+    let hasDiverged = transfer.isForced || !arrived.continues(state)
+    let isTaken = !hasDiverged || isOfLeader && arrived.outranks(state)
+    effects.append(isTaken ? .install(arrived, diverged: hasDiverged) : .distrusted(peer))
   }
 }

@@ -199,7 +199,7 @@ public struct RoleAssignment: Sendable, Equatable {
       if let holder = roles[role].holder, !leadership.leases[slot(role)].isRetiring, !role.isFencedByLog {
         leadership.penalties[holder] = now + settings.penalty
       }
-      leadership.leases[slot(role)].proposedUntil = now + settings.proposalTimeout
+      leadership.leases[slot(role)].proposedUntil = now + settings.proposalTimeout + gracePeriod
       let target = preferred(for: role) ?? ownClaim(to: role) ?? choice(for: role, leadership, planned: planned)
       leadership.leases[slot(role)].lacksCandidate = target == nil
       leadership.leases[slot(role)].proposedTo = target

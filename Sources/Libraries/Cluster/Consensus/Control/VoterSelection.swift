@@ -4,7 +4,7 @@ import Primitives
 public struct VoterCandidate: Hashable, Sendable {
   public let name: NodeName
   public var isAlive: Bool
-  /// How long it has been dead or gone, on the leader's clock; zero while it is alive or suspect.
+  /// How long it has not answered the leader, if it takes part in the consensus.
   public var absence: Duration
   /// The node drains, leaves or was forgotten, so it keeps no vote.
   public var isGoing: Bool
@@ -22,6 +22,20 @@ public struct VoterCandidate: Hashable, Sendable {
     self.absence = absence
     self.isGoing = isGoing
     self.zone = zone
+  }
+}
+
+extension VoterCandidate {
+  /// A node as the leader sees it.
+  ///
+  /// - Parameter runs: gossip knows where it is.
+  public init(_ name: NodeName, runs: Bool, zone: String, raft: RaftStatus, state: ControlState, roll: Roll, at now: Instant) {
+    // Another node's certificate authority has to be known before it may vote.
+    let isFit = runs && state.trust.nodes.contains(name) && roll[name]?.isFit != false
+    self.init(
+      name: name, isAlive: name == raft.local || isFit,
+      absence: now - (raft.followers.first { $0.name == name }?.heardAt ?? now),
+      isGoing: state.posture(of: name) != .active, zone: zone, isWorker: state.rights.isWorker(name))
   }
 }
 

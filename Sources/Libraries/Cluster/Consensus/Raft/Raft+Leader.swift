@@ -44,7 +44,7 @@ extension Raft {
     for peer in peers { progress[peer] = Progress(next: first, at: now) }
     var leader = Leader(
       progress: progress, heartbeatDeadline: now + settings.heartbeatInterval,
-      quorumDeadline: now + settings.electionTimeout.lowerBound + gracePeriod, firstIndex: first, round: now.nanoseconds)
+      quorumDeadline: now + electionTimeout.lowerBound + gracePeriod, firstIndex: first, round: now.nanoseconds)
     // A configuration agreed outside becomes part of the log with the first leader.
     let payload: LogEntry.Payload = log.lacksConfiguration ? .configuration(configuration) : .noop
     flush(into: &effects)
@@ -65,7 +65,7 @@ extension Raft {
     if now >= leader.quorumDeadline {
       guard hasActiveQuorum(leader) else { return follow(nil, at: now, into: &effects) }
       for peer in peers { leader.progress[peer]?.forgetActivity() }
-      leader.quorumDeadline = now + settings.electionTimeout.lowerBound + gracePeriod
+      leader.quorumDeadline = now + electionTimeout.lowerBound + gracePeriod
     }
     if now >= leader.heartbeatDeadline { sendHeartbeats(&leader, at: now, into: &effects) }
     state = .leader(leader)

@@ -100,7 +100,7 @@ extension Raft {
       return send(.appendReply(.matched(commitIndex)), to: peer, into: &effects)
     }
     guard log.holds(previous) || (mutated(.appendBlindly) && previous.index <= log.last.index) else {
-      if previous.index == commitIndex { return fail(.committedConflict(previous), into: &effects) }
+      if previous.index == commitIndex { return diverge(from: peer, into: &effects) }
       let hint = log.lastPosition(atOrBefore: previous.index, termAtMost: previous.term)
       return send(.appendReply(.conflict(at: previous.index, hint: hint)), to: peer, into: &effects)
     }

@@ -9,7 +9,7 @@ public struct Raft: Sendable, Equatable {
   public let local: NodeName
   public let cluster: ClusterTag
   public let settings: RaftSettings
-  /// Added to the waits for a leader and for a majority while processors are short. The lease does not grow with it.
+  /// Added to the waits for a leader and for a majority while processors are short or disks are slow. The lease does not grow with it.
   public var gracePeriod: Duration = .zero
   public internal(set) var term: Term
   /// Whom this server voted for in `term`.
@@ -27,6 +27,8 @@ public struct Raft: Sendable, Equatable {
   /// Until the log is as complete as one that ends here this server neither votes nor stands: its disk lost entries that it had
   /// promised to keep, and a majority may have counted on them.
   public internal(set) var healUntil: LogPosition?
+  /// The terms that this server has entered since it last saw a leader commit an entry of its own.
+  var termsWithoutCommit: Int = 0
   /// Changes since the last `persist` effect; empty between calls of `handle`.
   var pending = Persistence()
 
@@ -93,8 +95,7 @@ public struct Raft: Sendable, Equatable {
     case .compact(let index, let state, let digest): compact(through: index, state, digest, into: &effects)
     case .peerUnreachable(let peer): peerUnreachable(peer, at: now)
     case .historyKnown: knowsHistory = true
-    case .storageFailed: fail(.storage, into: &effects)
-    case .storageFull: if !mutated(.goOnWithoutRoom) { leaveConsensus(into: &effects) }
+    case .withdraw: if !mutated(.goOnWithoutRoom) { leaveConsensus(into: &effects) }
     }
     flush(into: &effects)
   }
@@ -140,8 +141,16 @@ public struct Raft: Sendable, Equatable {
   var peers: [NodeName] { configuration.members.filter { $0 != local } }
 
   mutating func electionDeadline(after now: Instant) -> Instant {
-    let usual: ClosedRange<Duration> = settings.electionTimeout
-    return now + generator.duration(in: (usual.lowerBound + gracePeriod / 2)...(usual.upperBound + gracePeriod))
+    let timeout: ClosedRange<Duration> = electionTimeout
+    return now + generator.duration(in: (timeout.lowerBound + gracePeriod / 2)...(timeout.upperBound + gracePeriod))
+  }
+
+  /// It doubles with each failed election after the first, which may be a split vote. A vote that takes longer than the timeout would
+  /// otherwise never count.
+  var electionTimeout: ClosedRange<Duration> {
+    if mutated(.fixedElectionTimeout) { return settings.electionTimeout }
+    let factor: Int = 1 << min(max(0, termsWithoutCommit - 2), RaftLimits.electionDoublingsMax)
+    return (settings.electionTimeout.lowerBound * factor)...(settings.electionTimeout.upperBound * factor)
   }
 
   /// A stopped server answers requests and ignores everything else.
@@ -177,6 +186,7 @@ public struct Raft: Sendable, Equatable {
   }
 
   mutating func setTerm(_ term: Term, vote: NodeName?) {
+    if term > self.term { termsWithoutCommit += 1 }
     self.term = term
     self.vote = vote
     keepHardState()
@@ -202,9 +212,10 @@ public struct Raft: Sendable, Equatable {
     keepHardState()
   }
 
-  mutating func fail(_ failure: RaftFailure, into effects: inout [RaftEffect]) {
+  /// The leader's log contradicts what is committed here, so a disk has lost what it promised to keep.
+  mutating func diverge(from leader: NodeName, into effects: inout [RaftEffect]) {
     leaveConsensus(into: &effects)
-    effects.append(.failed(failure))
+    effects.append(.diverged(from: leader))
   }
 
   /// Nothing may be written any more, so nothing is promised.
@@ -220,6 +231,7 @@ public struct Raft: Sendable, Equatable {
     guard end > commitIndex else { return }
     let entries = log.entries(after: commitIndex, through: end)
     commitIndex = end
+    if log.term(at: end) == term { termsWithoutCommit = 0 }
     admit(decided: log.term(at: end))
     flush(into: &effects)
     effects.append(.apply(entries))

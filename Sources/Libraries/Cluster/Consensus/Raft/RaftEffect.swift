@@ -5,8 +5,7 @@ import Primitives
 /// **Order is a contract.** Effects are carried out strictly in the order they came, across calls of `handle`. A `persist`
 /// is durable before any later effect begins: in particular no later `send` may leave and no later `apply` may be seen.
 /// Effects before a `persist` need not wait for it: a leader's appends travel while its own disk writes (Raft thesis
-/// §10.2.1). When a `persist` fails, drop every later effect and feed `storageFailed`, or `storageFull` when nothing of it was
-/// written.
+/// §10.2.1). When a `persist` fails, drop every later effect and feed `withdraw`.
 public enum RaftEffect: Sendable, Equatable {
   case persist(Persistence)
   /// Best effort: messages may be lost, delayed, repeated and reordered.
@@ -27,8 +26,8 @@ public enum RaftEffect: Sendable, Equatable {
   case readReady(RequestToken, LogIndex)
   /// The configuration in effect, at the index of its entry.
   case configurationChanged(ClusterConfiguration, at: LogIndex)
-  /// The server met a state that Raft excludes and stopped. Nothing more comes from it.
-  case failed(RaftFailure)
+  /// That leader's log contradicts what is committed here. The server has stopped, and nothing more comes from it.
+  case diverged(from: NodeName)
 }
 
 /// One atomic write. Steps in this order: snapshot (drop everything up to it, or the whole log when `resetsLog`), truncate,
@@ -75,19 +74,4 @@ public enum RejectionReason: Sendable, Hashable {
   case wouldLoseQuorum
   /// The change names a node that is already so, or too many nodes.
   case invalidChange
-}
-
-public enum RaftFailure: Sendable, Hashable, CustomStringConvertible {
-  case storage
-  /// A leader's log contradicts entries that were committed here: one of the two disks lost what it promised to keep.
-  case committedConflict(LogPosition)
-
-  public var description: String {
-    switch self {
-    case .storage: "the Raft storage failed; this node takes no part in consensus until it is restarted"
-    case .committedConflict(let position):
-      "the leader's log has \(position), which contradicts what is committed here: a disk lost data; "
-        + "restart this node with an empty data directory so that it joins again"
-    }
-  }
 }

@@ -38,9 +38,6 @@ public enum RaftInput: Sendable, Equatable {
   case peerUnreachable(NodeName)
   /// This node has followed the cluster's decisions from outside of the log.
   case historyKnown
-  /// A `persist` failed. The server stops for good: what it promised may be lost.
-  case storageFailed
-  /// A `persist` was refused whole because the disk is full: nothing of it is there, and all before it is. The server takes no
-  /// part until a new one takes its place, made of what the disk holds, once there is room.
-  case storageFull
+  /// A `persist` has failed, or the node is no longer a member. The server takes no part until a new one is made of what the disk holds.
+  case withdraw
 }

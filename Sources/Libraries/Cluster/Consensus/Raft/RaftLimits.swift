@@ -14,6 +14,8 @@ public enum RaftLimits {
   public static let chunkBytesMax = 256 << 10
   /// Without an answer for this long a member takes no part in consensus: many heartbeats, and less than a role's lease.
   public static let memberSilence: Duration = .milliseconds(800)
+  /// How often failed elections double their timeout: up to 13 s, which outlasts a vote on disks that take 3 s for a sync.
+  static let electionDoublingsMax: Int = 4
   /// Voters and learners of one configuration.
   public static let membersMax = 64
   /// Linearizable reads waiting on the leader; further ones are refused and may be retried.

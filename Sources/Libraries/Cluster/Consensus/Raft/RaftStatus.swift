@@ -14,6 +14,8 @@ public struct RaftStatus: Sendable, Equatable {
   public let configuration: ClusterConfiguration
   /// On a leader: what it knows of every other member, in name order.
   public let followers: [Follower]
+  /// On a leader: when it sent the latest heartbeat that a majority has answered. A sole voter needs none.
+  public var confirmedAt: Instant?
 
   public struct Follower: Sendable, Equatable {
     public let name: NodeName
@@ -38,7 +40,7 @@ extension RaftStatus {
     RaftStatus(
       local: local, state: state, term: term, leader: leader, commitIndex: commitIndex, last: last,
       snapshotIndex: snapshotIndex,
-      configuration: configuration, followers: followers)
+      configuration: configuration, followers: followers, confirmedAt: confirmedAt)
   }
 }
 
@@ -50,10 +52,23 @@ extension Raft {
   /// Where the next entry comes to stand, on a leader.
   public var nextIndex: LogIndex { log.last.index.next }
 
+  /// Whether the log has that entry, or a snapshot beyond it.
+  public func covers(_ position: LogPosition) -> Bool {
+    log.holds(position) || position.index < log.snapshot?.position.index ?? .zero
+  }
+
   public var status: RaftStatus {
     RaftStatus(
       local: local, state: reportedState, term: term, leader: knownLeader, commitIndex: commitIndex, last: log.last,
-      snapshotIndex: log.snapshot?.position.index ?? .zero, configuration: configuration, followers: followers)
+      snapshotIndex: log.snapshot?.position.index ?? .zero, configuration: configuration, followers: followers,
+      confirmedAt: confirmedAt)
+  }
+
+  private var confirmedAt: Instant? {
+    guard case .leader(let leader) = state else { return nil }
+    if configuration.voters == [local] { return .distantFuture }
+    let round = confirmedRound(leader)
+    return round == 0 ? nil : Instant(nanoseconds: round)
   }
 
   private var reportedState: RaftStatus.State {

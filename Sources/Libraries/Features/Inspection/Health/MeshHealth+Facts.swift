@@ -93,6 +93,7 @@ extension MeshHealth {
     public var hostProblems: [HostProblem] = []
     /// Too few voters live to decide anything.
     public var isQuorumLost = false
+    public var hasRefusedVoters: Bool = false
     /// Voters that are not among `nodes`, because they were stopped or have not been seen.
     public var absentVoters: [String] = []
     public var missing: [MissingDestination] = []

@@ -94,6 +94,7 @@ public struct MeshHealth: Sendable {
       guard let silence = node.silence, node.deadSince == nil else { continue }
       say(.nodeDown, .atRisk, "The numbers of node \(node.name) are missing: \(silence)", Self.link("nodes", "node", node.name))
       {
+        $0.nodes = [node.name]
         $0.remedy = "run mesh-node check on a control node, and on \(node.name)"
       }
     }
@@ -102,7 +103,9 @@ public struct MeshHealth: Sendable {
   private mutating func judgeQuorum(without dead: [Facts.Node]) {
     let voters = facts.nodes.filter(\.isVoter).count + facts.absentVoters.count
     let names = (dead.map(\.name) + facts.absentVoters).sorted()
-    let state = (names.count == 1 ? "is " : "are ") + (facts.absentVoters.isEmpty ? "dead" : "down")
+    let state =
+      (names.count == 1 ? "is " : "are ")
+      + (facts.hasRefusedVoters ? "refused or down" : facts.absentVoters.isEmpty ? "dead" : "down")
     say(
       .noQuorum, .failing, since: dead.compactMap(\.deadSince).max(),
       names.isEmpty

@@ -35,7 +35,10 @@ public struct MeshProblem: Sendable, Hashable {
     }
     switch code {
     case .notAMember: return [.noQuorum, .nodeDown, .gossipFailure, .certificateInvalid].contains(other.code) || isOutOfReach
-    case .noQuorum where other.code == .nodeDown: return isAtSameNode
+    case .nodeRefused:
+      return isAtSameNode && (isOutOfReach || [.nodeDown, .clockSkew, .gatewayClosed].contains(other.code))
+    case .nodeLagging: return isAtSameNode && other.code == .nodeDown
+    case .noQuorum where [.nodeDown, .diskFailure].contains(other.code): return isAtSameNode
     case .noQuorum, .nodeDown, .maintenance:
       return isAtSameNode && (isOutOfReach || other.refusal != nil || [.workloadStopped, .gatewayClosed].contains(other.code))
     case .workloadStopped: return isAtSameNode && isOutOfReach

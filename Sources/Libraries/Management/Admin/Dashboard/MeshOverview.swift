@@ -114,8 +114,10 @@ actor OverviewCache {
     }
     facts.deadHosts = endpoints.hosts { view.member($0)?.state == .dead }
     facts.drainedHosts = endpoints.hosts { view.control.posture(of: $0) == .draining }
-    facts.hostProblems = HostProblems.all(traffic, view, at: now)
-    facts.isQuorumLost = !view.quorum.isReachable
+    facts.hostProblems = HostProblems.all(traffic, view, of: cluster.local, at: now)
+    facts.hasRefusedVoters = view.quorum.missing.contains { view.refusal(of: $0) != nil }
+    // The refusal of a founder says all.
+    facts.isQuorumLost = view.lacksVoters && (view.hasBegun || !facts.hasRefusedVoters)
     facts.absentVoters = view.quorum.missing.filter { view.member($0)?.state != .dead || view.isInMaintenance($0) }.map(
       \.string)
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }

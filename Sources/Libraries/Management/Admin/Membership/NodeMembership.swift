@@ -12,11 +12,11 @@ struct NodeMembership {
   private var cluster: ClusterRuntime { node.cluster }
   private var log: ControlLog { ControlLog(node: node) }
 
-  private func member(_ text: String) throws -> NodeName {
+  private func member(_ text: String, or isFormerVoter: (NodeName) -> Bool = { _ in false }) throws -> NodeName {
     let control = cluster.view.control
     guard let name = try? NodeName(text),
       cluster.view.member(name) != nil || control.nodes[name] != nil
-        || control.trust.nodes.contains(name)
+        || control.trust.nodes.contains(name) || isFormerVoter(name)
     else { throw AdminFailure(code: .notFound, message: "there is no node '\(text)'; see: mesh-node members") }
     return name
   }
@@ -87,11 +87,14 @@ struct NodeMembership {
   }
 
   func forget(_ request: ForgetRequest) async throws -> [String: String] {
-    let name = try member(request.name)
+    // A recovery forgets its former voters by itself, and scripts do it too.
+    let name = try member(request.name) { !QuorumRecovery.formerAuthorities(of: $0, in: cluster.view.control).isEmpty }
     guard name != node.name else {
       throw AdminFailure(code: .invalid, message: "\(name) is this node; end it with: mesh-node leave --node \(name)")
     }
-    if let state = cluster.view.member(name)?.state, state.isLive {
+    if let state = cluster.view.member(name)?.state, state.isLive,
+      request.force == true || cluster.view.refusal(of: name) == nil
+    {
       guard request.force == true else {
         throw AdminFailure(
           code: .conflict,
@@ -200,7 +203,7 @@ struct NodeMembership {
   }
 
   /// Waits until certificates are replaced that were signed by a node which is about to be forgotten. Returns the nodes that lag.
-  private func renewal(within limit: Duration) async -> [NodeName] {
+  func renewal(within limit: Duration) async -> [NodeName] {
     let deadline = ContinuousClock.now + limit
     var wait = RenewalWait()
     while true {

@@ -33,6 +33,7 @@ struct ClusterStatus {
         roles: view.control.roles.roles(heldBy: member.name).map { "\($0)" },
         workloads: workloads[member.name]?.count { !$0.row.isGateway } ?? 0, revision: served[member.name],
         gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.name,
+        health: MemberHealthInfo(of: member.name, in: view),
         posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))",
         nodeClass: nodeClass(of: member.name, view), allow: grant(of: member.name, view),
         maintenance: view.isInMaintenance(member.name) ? true : nil)
@@ -45,6 +46,7 @@ struct ClusterStatus {
         incarnation: 0, locality: view.control.nodes[name]?.locality ?? "",
         since: node.settings.startedAt.duration(to: .now).inSeconds, consensus: duty(of: name, view),
         roles: view.control.roles.roles(heldBy: name).map { "\($0)" }, workloads: 0, gateway: false, isLocal: false,
+        health: MemberHealthInfo(of: name, in: view),
         nodeClass: nodeClass(of: name, view), allow: grant(of: name, view), maintenance: view.isInMaintenance(name) ? true : nil
       )
     }

@@ -15,15 +15,14 @@ enum HostProblems {
   /// As between linked nodes. It is above the time that an answer may take.
   private static let clockToleranceSeconds: UInt64 = 5
 
-  static func all(_ traffic: MeshTraffic, _ view: ClusterView, at now: Instant) -> [MeshHealth.Facts.HostProblem] {
-    let voter = view.onlyVoterNote.map {
-      MeshHealth.Facts.HostProblem(Problem(.singleVoter, $0), at: [view.raft.configuration.voters[0].string])
-    }
+  static func all(
+    _ traffic: MeshTraffic, _ view: ClusterView, of local: ClusterLocal, at now: Instant
+  ) -> [MeshHealth.Facts.HostProblem] {
+    let ofConsensus = ConsensusProblems(view, of: local).all.filter { $0.problem.severity > .info }
     let maintained = view.nodesInMaintenance.map {
       MeshHealth.Facts.HostProblem(MaintenanceController.problem(of: $0), at: [$0.string])
     }
-    return maintained + stopped(view, at: now) + [voter].compactMap(\.self) + clocks(traffic.clockLeads)
-      + reported(traffic.problems)
+    return maintained + stopped(view, at: now) + ofConsensus + clocks(traffic.clockLeads) + reported(traffic.problems)
   }
 
   /// A problem that several nodes have is one.
@@ -42,7 +41,7 @@ enum HostProblems {
   }
 
   private static func stopped(_ view: ClusterView, at now: Instant) -> [MeshHealth.Facts.HostProblem] {
-    ExpectedNode.all(in: view).filter { !view.isInMaintenance($0.name) }.filter { node in
+    ExpectedNode.all(in: view).filter { view.refusal(of: $0.name) == nil && !view.isInMaintenance($0.name) }.filter { node in
       node.member.map { $0.state == .left && now - $0.since >= stopGracePeriod } ?? true
     }.map { node in
       let state = node.member == nil ? "has not been heard of" : "is stopped"

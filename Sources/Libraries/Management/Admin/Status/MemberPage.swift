@@ -4,7 +4,8 @@ import Primitives
 /// The part of the members that a query asks for: `state`, `unseen`, `after` and `limit`. Pages follow by name, so that a node that joins
 /// or goes meanwhile moves no other to another page.
 struct MemberPage {
-  private static let states: [String] = MemberState.allCases.map { "\($0)" } + ["stopped", MemberInfo.unseen]
+  private static let states: [String] =
+    MemberState.allCases.map { "\($0)" } + ["stopped", MemberInfo.unseen] + MemberHealthInfo.troubles
 
   /// Scripts take every entry for a member that has joined, so the others come only on request.
   let includesUnseen: Bool
@@ -16,7 +17,7 @@ struct MemberPage {
   init(includesUnseen: Bool = false) { self.includesUnseen = includesUnseen }
 
   init(_ query: QueryParameters) throws(AdminFailure) {
-    includesUnseen = query["unseen"] == "true" || query["state"] == MemberInfo.unseen
+    includesUnseen = query["unseen"] == "true" || [MemberInfo.unseen, "refused"].contains(query["state"])
     if let text = query["state"] {
       guard Self.states.contains(text) else {
         throw Self.failure("state", text, "one of " + Self.states.joined(separator: ", "))

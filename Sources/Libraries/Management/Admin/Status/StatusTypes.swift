@@ -25,6 +25,7 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public var revision: UInt64?
   public var gateway: Bool
   public var isLocal: Bool
+  public var health: MemberHealthInfo?
   /// draining, leaving or gone, where an operator has said so.
   public var posture: String?
   /// control or worker; nil from nodes that do not say.
@@ -42,6 +43,7 @@ extension MemberInfo {
   /// The state in tables.
   public var shownState: String {
     if maintenance == true { return "maintenance" }
+    if let trouble = health?.trouble { return trouble }
     return state == "alive" ? posture ?? state : MemberState.shown(state, posture: posture)
   }
 }

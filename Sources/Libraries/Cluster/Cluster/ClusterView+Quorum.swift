@@ -1,0 +1,82 @@
+import Consensus
+import Membership
+import Primitives
+import Transport
+
+extension ClusterView {
+  /// Whether a change can be decided, and the voters that are down or refused. The roll call says whether a leader is answered by a
+  /// majority. Where too few voters run, nobody has to wait for that.
+  public var quorum: (isReachable: Bool, missing: [NodeName]) {
+    (health.outage == nil && withdrawal == nil && !lacksVoters, missingVoters)
+  }
+
+  /// Whether a change should fail before its deadline. Voters that run may elect a leader at any moment.
+  public var isWaitFutile: Bool { lacksVoters || withdrawal != nil }
+
+  /// Whether too few voters run.
+  public var lacksVoters: Bool {
+    let voters = raft.configuration.voters.count
+    return voters - missingVoters.count < (hasBegun ? raft.configuration.quorum : voters)
+  }
+
+  /// False on a voter that has no log yet: until the first leader there is nothing that a majority could decide.
+  public var hasBegun: Bool { raft.last.index > .zero || !raft.configuration.isVoter(raft.local) }
+
+  private var missingVoters: [NodeName] {
+    raft.configuration.voters.filter { member($0)?.state.isLive != true || refusal(of: $0) != nil }
+  }
+
+  /// What to say when nothing can be decided.
+  public var noQuorum: MeshError {
+    if let exclusion { return MeshError(.noQuorum, exclusion) }
+    if let (cause, remedy) = outage { return MeshError(.noQuorum, "no quorum: \(cause); \(remedy). Routing goes on.") }
+    let voters = raft.configuration.voters
+    if voters.isEmpty {
+      return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. Nothing was changed.")
+    }
+    let words = missingVoters.map { name in
+      "\(name) is \(refusal(of: name) == nil ? member(name).map(shownState) ?? "not seen yet" : "refused")"
+    }.joined(separator: ", ")
+    guard hasBegun else {
+      return MeshError(
+        .noQuorum,
+        """
+        the cluster has not begun: its first leader needs the votes of \(voters.map(\.string).joined(separator: ", ")); \
+        \(words). Nothing was changed. Start what is missing; from then on a majority is enough.
+        """)
+    }
+    let present = voters.filter { !missingVoters.contains($0) }
+    return MeshError(
+      .noQuorum,
+      """
+      no quorum: \(present.count) of \(voters.count) voters alive \
+      (\(present.isEmpty ? "none" : present.map(\.string).joined(separator: ", "))), \(raft.configuration.quorum) needed; \
+      \(words). Nothing was changed. Routing goes on; start a missing node to write again, or \
+      if they are lost for good, run mesh-node recover-quorum.
+      """)
+  }
+
+  /// Why nothing can be decided here although enough voters run.
+  public var outage: (cause: String, remedy: String)? {
+    guard let outage = health.outage, !lacksVoters else { return nil }
+    let seconds = outage.duration.components.seconds
+    let testTheWay = "run mesh-node check, which tests the ports and the MTU"
+    if let leader = outage.leaderElsewhere {
+      return ("\(raft.local) cannot reach the leader \(leader), so nothing could be changed there for \(seconds) s", testTheWay)
+    }
+    let fact = "nothing could be changed for \(seconds) s"
+    let faults = outage.reports.sorted { $0.key < $1.key }.compactMap { $0.value.fault?.sentence(about: $0.key.string) }
+    if !faults.isEmpty { return ("\(fact): \(faults.joined(separator: "; "))", "repair those disks") }
+    guard outage.reports.count < raft.configuration.quorum else {
+      return (
+        "\(fact): the voters run, and elect no leader",
+        "run mesh-node check on each; the last resort is mesh-node recover-quorum"
+      )
+    }
+    let silent = raft.configuration.voters.filter { outage.reports[$0] == nil }.map(\.string).joined(separator: ", ")
+    return (
+      "\(raft.local) reaches no leader, and gets no answer from \(silent), so nothing could be changed there for \(seconds) s",
+      testTheWay
+    )
+  }
+}

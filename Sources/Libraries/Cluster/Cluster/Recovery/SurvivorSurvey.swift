@@ -1,0 +1,87 @@
+import Consensus
+import Dispatch
+import Networking
+import Primitives
+import Synchronization
+import Transport
+
+/// Asks the running control nodes for their states, in the name of a node that is stopped.
+public final class SurvivorSurvey: Sendable {
+  public struct Result: Sendable {
+    public var states: [NodeName: ControlState] = [:]
+    /// A leader that one of them hears: the cluster has a quorum.
+    public var leader: NodeName?
+    /// The refusal by a cluster that has been recovered without this node, or in which another host has its name.
+    public var objection: String?
+  }
+
+  private struct Progress {
+    var result: Result = Result()
+    var awaited: [NodeName: [UInt8]] = [:]
+  }
+
+  private let progress: Mutex<Progress> = Mutex(Progress())
+  private let news: DispatchSemaphore = DispatchSemaphore(value: 0)
+
+  public init() {}
+
+  /// Blocks until each node has answered or failed.
+  public func ask(_ peers: [NodeName: SocketAddress], as local: LocalNode, _ credentials: LinkCredentials, keys: MemberKeys)
+    throws
+    -> Result
+  {
+    progress.withLock { $0.awaited = peers.mapValues { _ in [] } }
+    let loop = try EventLoop(name: "survey")
+    let links = try LinkNetwork(loop: loop, local: local, credentials: credentials) { [self] in note($0) }
+    try loop.start()
+    defer {
+      loop.stop()
+      loop.join()
+      withExtendedLifetime(links) {}
+    }
+    links.prove(keys)
+    links.learn(peers)
+    links.onFrame(.rollCall) { [self] _, body in
+      guard case .answer(let answer)? = try? RollCallMessage(decoding: body), let leader = answer.leader else { return }
+      if leader != local.name { progress.withLock { $0.result.leader = leader } }
+    }
+    links.onFrame(.catchUp) { [self] node, body in
+      guard case .state(let piece)? = try? CatchUpMessage(decoding: body), let next = take(piece, from: node) else { return }
+      links.send(.catchUp, .urgent, to: node, body: next.encoded())
+    }
+    for node in peers.keys {
+      links.send(.rollCall, .urgent, to: node, body: RollCallMessage.ask.encoded())
+      links.send(.catchUp, .urgent, to: node, body: CatchUpMessage.pullState(at: nil, offset: 0).encoded())
+    }
+    let silence = (LinkLimits.connectTimeout + LinkLimits.handshakeTimeout).inSeconds
+    while progress.withLock({ !$0.awaited.isEmpty }), news.wait(timeout: .now() + silence) == .success {}
+    return progress.withLock { $0.result }
+  }
+
+  private func note(_ event: LinkEvent) {
+    if case .refused(let code, true, _, _, let text) = event, code == .formerVoter || code == .nameInUse {
+      progress.withLock { $0.result.objection = text }
+    }
+    switch event {
+    case .failed(let node?, _, _), .refused(_, _, let node?, _, _), .down(let node, _, _):
+      if progress.withLock({ $0.awaited.removeValue(forKey: node) }) != nil { news.signal() }
+    default: break
+    }
+  }
+
+  /// Returns the request for the next piece.
+  private func take(_ piece: CatchUpMessage.StatePiece, from node: NodeName) -> CatchUpMessage? {
+    defer { news.signal() }
+    return progress.withLock { progress in
+      guard var bytes = progress.awaited.removeValue(forKey: node), !piece.bytes.isEmpty else { return nil }
+      if piece.offset == 0 { bytes = [] }
+      bytes += piece.bytes
+      guard bytes.count < piece.total else {
+        progress.result.states[node] = try? ControlState(restoring: bytes)
+        return nil
+      }
+      progress.awaited[node] = bytes
+      return .pullState(at: piece.index, offset: bytes.count)
+    }
+  }
+}

@@ -1,0 +1,45 @@
+import Primitives
+
+/// Judges a disk by how long the writes of the Raft log take.
+public struct DiskWatch: Sendable, Equatable {
+  /// The time that the latest write took.
+  public private(set) var lastSync: Duration = .zero
+  private var slowSyncs: Int = 0
+  private var pending: Int = 0
+  /// When the write that the disk works on began, or else when the last one ended.
+  private var since: Instant = .zero
+
+  public init() {}
+
+  public mutating func began(at now: Instant) {
+    if pending == 0 { since = now }
+    pending += 1
+  }
+
+  /// - Parameter time: without the waits for a processor, which are not the disk's fault.
+  public mutating func ended(after time: Duration, at now: Instant) {
+    pending -= 1
+    since = now
+    lastSync = time
+    slowSyncs = time >= HealthLimits.slowSync ? slowSyncs + 1 : 0
+  }
+
+  public func waiting(at now: Instant) -> Duration { pending > 0 ? now - since : .zero }
+
+  public func fault(at now: Instant) -> StorageFault? {
+    if waiting(at: now) >= HealthLimits.stalledSync { return .stalled(waiting(at: now)) }
+    return slowSyncs >= HealthLimits.slowSyncsMin ? .slow(lastSync) : nil
+  }
+
+  public var isSuspect: Bool { lastSync >= HealthLimits.noticeableSync }
+
+  /// An idle cluster writes nothing, so it would notice neither the beginning of a fault nor its end.
+  public func isProbeDue(isVoter: Bool, at now: Instant) -> Bool {
+    pending == 0 && (isSuspect || isVoter && now - since >= HealthLimits.probeInterval)
+  }
+
+  /// The time to add to Raft's timeouts where a sync takes that long.
+  public static func gracePeriod(forSyncOf time: Duration) -> Duration {
+    time < HealthLimits.noticeableSync || mutated(.fixedElectionTimeout) ? .zero : min(time * 4, HealthLimits.syncGraceMax)
+  }
+}

@@ -1,0 +1,84 @@
+import Primitives
+
+/// The one way out of a lost quorum: a control node begins a new generation as its only voter, and the former voters are shut out.
+public struct QuorumRecovery: Sendable {
+  /// The CA certificate of a former voter, by its name and the generation that it voted in.
+  private static let formerVoter: MeshRecords.Kind = .kept("former-voter")
+
+  /// The newest state that any survivor has.
+  public private(set) var newest: ControlState
+  private let term: Term
+
+  /// - Parameters:
+  ///   - log: of the node that recovers. Its uncommitted entries take effect, since they may have been acknowledged.
+  ///   - states: as this node and the other survivors have applied them.
+  public init(log: RecoveredState, states: [ControlState]) throws(ControlStateError) {
+    newest = ControlState()
+    if let snapshot = log.snapshot { newest = try ControlState(restoring: snapshot.state) }
+    for state in states where state.applied.isAhead(of: newest.applied) { newest = state }
+    let base = newest.applied
+    if base == log.snapshot?.position ?? .zero || log.entries.contains(where: { $0.position == base }) {
+      for entry in log.entries where entry.index > base.index { _ = try newest.apply(entry) }
+    }
+    term = Generation(of: max(log.hardState.term, newest.applied.term)).end
+  }
+
+  /// The voters that the recovery shuts out. Those that have answered stay members, unless they could elect a leader of their old log.
+  public func formerVoters(besides node: NodeName, answered: Set<NodeName>) -> [NodeName] {
+    let others = newest.configuration.voters.filter { $0 != node && newest.trust.nodes.contains($0) }
+    return others.count(where: answered.contains) < newest.configuration.quorum
+      ? others.filter { !answered.contains($0) } : others
+  }
+
+  /// The state with which the node begins. The former voters keep their CAs until the certificates that they signed are renewed.
+  public func state(of node: NodeName, answered: Set<NodeName> = []) throws(ControlStateError) -> ControlState {
+    var state = newest
+    let former = formerVoters(besides: node, answered: answered)
+    var records = AuxiliaryChange()
+    for voter in former {
+      let key = Self.formerVoter.key(namespace: voter.string, name: "\(state.generation.number)")
+      records.puts.append(
+        ObjectPut(key: key, bytes: state.trust.anchors(of: voter).max { $0.added < $1.added }?.certificate ?? []))
+    }
+    let change = ObjectTransaction(
+      puts: [], id: TransactionID(high: term.number, low: 0), epoch: state.roles[.configuration].epoch,
+      author: "recover-quorum",
+      auxiliary: records)
+    let commands: [ControlCommand] =
+      [.configuration(change), .setPosture(node, .active)] + former.map { .setPosture($0, .gone) }
+    let payloads: [LogEntry.Payload] =
+      [.configuration(ClusterConfiguration(voters: [node]))] + commands.map { .command($0.encoded()) }
+    for payload in payloads { _ = try state.apply(LogEntry(index: state.applied.index.next, term: term, payload: payload)) }
+    return state
+  }
+
+  /// The CA certificates with which a node of that name voted before a recovery.
+  public static func formerAuthorities(of node: NodeName, in state: ControlState) -> [[UInt8]] {
+    state.auxiliary.mesh[formerVoter].filter { $0.key.namespace == node.string }.map(\.value.bytes)
+  }
+
+  /// Whether a former voter is a member again with the CA that it had.
+  public static func isReadmitted(_ node: NodeName, in state: ControlState) -> Bool {
+    let former = formerAuthorities(of: node, in: state)
+    return state.posture(of: node) != .gone && state.trust.anchors(of: node).contains { former.contains($0.certificate) }
+  }
+
+  /// The former voters that the leader has yet to forget.
+  public static func unforgotten(in state: ControlState) -> [NodeName] {
+    let names: [NodeName] = state.auxiliary.mesh[formerVoter].compactMap { key, record in
+      guard let node = try? NodeName(key.namespace), state.posture(of: node) == .gone else { return nil }
+      return state.trust.anchors(of: node).contains { $0.added < record.version } ? node : nil
+    }
+    return names.sorted()
+  }
+}
+
+extension Persistence {
+  /// Puts a state in the place of the whole log.
+  public init(replacingLogBy state: ControlState, after before: HardState) {
+    let snapshot = Snapshot(position: state.applied, configuration: state.configuration, state: state.snapshot())
+    let term = max(before.term, state.applied.term)
+    self.init(
+      hardState: HardState(term: term, vote: term == before.term ? before.vote : nil), snapshot: snapshot, resetsLog: true)
+  }
+}

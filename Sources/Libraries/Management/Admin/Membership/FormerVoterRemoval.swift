@@ -1,0 +1,39 @@
+import Cluster
+import Consensus
+import Controllers
+import Primitives
+import Telemetry
+
+/// On the node that leads: finishes a recovery by forgetting the voters that it has shut out.
+package struct FormerVoterRemoval: Sendable {
+  /// The other survivors link to this node within it. They renew what the former voters have signed before those CAs are removed.
+  private static let arrivalTime: Duration = .seconds(3)
+
+  private let node: NodeServices
+
+  package init(node: NodeServices) { self.node = node }
+
+  package func run(in cluster: any ClusterAccess) async {
+    await Reconciler(cluster, on: .raft).run {
+      let view = node.cluster.view
+      let names = QuorumRecovery.unforgotten(in: view.control)
+      guard view.raft.leader == node.name, !names.isEmpty else { return .never }
+      do { try await forget(names) } catch { return .retry() }
+      return .never
+    }
+  }
+
+  private func forget(_ names: [NodeName]) async throws {
+    try await Task.sleep(for: Self.arrivalTime)
+    _ = await NodeMembership(node: node).renewal(within: AdminLimits.renewalBeforeForgetting)
+    for name in names {
+      // An operator may have forgotten it meanwhile, and a new node may have its name.
+      _ = try await node.cluster.proposeHere(.forgetNode(name)) { QuorumRecovery.unforgotten(in: $0).contains(name) }
+      node.audit?.note("membership") { line in
+        line.add("action", "forget-former-voter")
+        line.add("name", name.string)
+      }
+    }
+    try await GossipKeys(node: node).rotateAll()
+  }
+}

@@ -1,0 +1,87 @@
+import Cluster
+import Consensus
+import Inspection
+import Membership
+import Primitives
+import Problems
+
+/// The problems in the leader's view of the cluster. Every node has that view, so none reports them to another.
+package struct ConsensusProblems {
+  package typealias Found = MeshHealth.Facts.HostProblem
+
+  private let view: ClusterView
+  private let votersWanted: Int
+
+  package init(_ view: ClusterView, of local: ClusterLocal) {
+    self.view = view
+    votersWanted = view.control.settings.voters ?? local.votersWanted
+  }
+
+  /// Causes come before their consequences.
+  package var all: [Found] {
+    // To a node that is refused, all others look wrong.
+    guard view.apart == nil else { return [] }
+    let roll = view.health.roll
+    return roll.refusals.map(problem) + ([outage] + roll.members.map(problem) + [singleVoter]).compactMap(\.self)
+  }
+
+  private func problem(_ refusal: Refusal) -> Found {
+    let node = refusal.node
+    guard refusal.kind != .copy else {
+      let holder = view.control.nodes[node]?.address ?? view.member(node)?.address.host ?? "another address"
+      let text = "\(node) runs twice: the member is at \(holder), and the one at \(refusal.host) is refused"
+      return Found(Problem(.nodeRefused, text, scope: .local, remedy: Withdrawal.copyRemedy), at: [])
+    }
+    let verdict = refusal.kind == .refusing ? "refuses \(view.raft.leader ?? view.raft.local)" : "is refused"
+    let text =
+      "\(view.hasBegun ? "" : "The cluster has not begun: ")\(node) runs at \(refusal.host) and \(verdict): \(refusal.reason)"
+    let isMeant = view.isDeparting(node) && QuorumRecovery.formerAuthorities(of: node, in: view.control).isEmpty
+    return Found(Problem(.nodeRefused, text, severity: isMeant ? .info : .error, scope: .local), at: [node.string])
+  }
+
+  private var outage: Found? {
+    guard let (cause, remedy) = view.outage else { return nil }
+    return Found(
+      Problem(.noQuorum, "No quorum: \(cause)", scope: .local, remedy: remedy),
+      at: view.raft.configuration.voters.map(\.string),
+      age: view.health.outage.map { UInt64($0.duration.inMilliseconds) })
+  }
+
+  private func problem(_ member: MemberHealth) -> Found? {
+    guard let trouble = member.trouble, view.refusal(of: member.name) == nil, view.isTrusted(member.name) else { return nil }
+    let revisions = member.report.map { "revision \($0.revisionServed), the cluster has \(view.health.roll.revision)" }
+    let (text, remedy): (String, String) =
+      switch trouble {
+      case .cutOff:
+        (
+          "runs, but cannot reach the leader\(view.raft.leader.map { " \($0)" } ?? "")"
+            + (revisions.map { "; it last served \($0)" } ?? ""),
+          "run mesh-node check, which tests the ports and the MTU"
+        )
+      case .lagging: ("serves \(revisions ?? "an earlier revision")", "run mesh-node check on \(member.name)")
+      case .diverged:
+        (
+          "has another history than the leader, and keeps it",
+          "read its log; to discard that history, stop it, run mesh-node forget \(member.name), and join it with an empty data directory"
+        )
+      }
+    return Found(
+      Problem(.nodeLagging, "\(member.name) \(text)", scope: .local, remedy: remedy), at: [member.name.string],
+      age: UInt64(member.duration.inMilliseconds))
+  }
+
+  private var singleVoter: Found? {
+    let voters = view.raft.configuration.voters
+    guard voters.count == 1, votersWanted != 1, view.quorum.isReachable, view.isControlNode(view.raft.local) else { return nil }
+    let staying = view.control.trust.nodes.filter { !view.isDeparting($0) }
+    guard staying.count > 1 else { return nil }
+    let controlNodes = staying.filter(view.isControlNode)
+    let drained = controlNodes.filter { view.control.posture(of: $0) == .draining }.min()
+    let remedy =
+      controlNodes.count < 3
+      ? "add a third host as a control node to survive the loss of one, or set \"voters\" to 1"
+      : drained.map { "end the drain with mesh-node undrain \($0)" } ?? "the votes return once three control nodes run"
+    let text = "\(voters[0]) is the only voter: while it is down, nothing can be changed"
+    return Found(Problem(.singleVoter, text, scope: .local, remedy: remedy), at: [voters[0].string])
+  }
+}
