@@ -111,6 +111,7 @@ h2spec: build ## run h2spec (in PATH, or $$H2SPEC) against the gateway, cleartex
 simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
 	$(compile) -c release --product simulate
 	$(RELEASE)/simulate $(if $(SEED),seed $(SEED),$(or $(SEEDS),100))
+	$(RELEASE)/simulate machines $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 	$(RELEASE)/simulate releases $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 

@@ -19,9 +19,9 @@ from collections.abc import Callable, Iterator
 import namespaces
 import needs
 import pytest
+from machines import Machines
 from mesh import Mesh, eventually
 from objects import document
-from paths import APPS
 from steady_load import APPLICATION, ROUTES, Load, answers
 
 NODES: tuple[str, ...] = ("n1", "n2", "n3", "n4")
@@ -40,14 +40,14 @@ class Lab(Mesh):
         file.update(certificates={"workloadSeconds": lifetime, "nodeSeconds": lifetime}, accessLog="off")
         (self.root / "cluster.json").write_text(json.dumps(file))
         self.write_config("routes.yaml", ROUTES)
-        subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", self.root / "disk.so", APPS / "stalled_disk.c"], check=True)
+        self.machines: Machines = Machines(self)
 
     def command_line(self, node: str, *arguments: str) -> list[str]:
         file = f"{self.folder(node)}/cluster.json"
         return [self.program, *arguments, "--config", file, "--node", node]
 
     def start_node(self, name: str, *options: str) -> subprocess.Popen:
-        disk = ["env", f"LD_PRELOAD={self.root}/disk.so", f"STALLED_DISK={self.root}/stall-{name}"]
+        disk = self.machines.with_faulty_disk(name)
         return self.spawn(name, disk + self.command_line(name, "start", *self.start_options, *options))
 
     def join(self, node: str, *terms: str) -> None:
@@ -109,13 +109,10 @@ def voters_off(lab: Lab) -> Iterator[None]:
 
 @contextlib.contextmanager
 def disks_stalled(lab: Lab) -> Iterator[None]:
-    marks = [lab.root / f"stall-{node}" for node in ("n1", "n3")]
-    for mark in marks:
-        mark.touch()
+    lab.machines.set_disk("stall", "n1", "n3")
     lab.apply(document("PeerAuthentication", "default", {"mtls": {"mode": "STRICT"}}), node="n2", options=("--timeout", "1s"), check=False)
     yield
-    for mark in marks:
-        mark.unlink()
+    lab.machines.set_disk(None, "n1", "n3")
 
 
 @contextlib.contextmanager

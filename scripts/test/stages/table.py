@@ -131,6 +131,7 @@ LONG = [
     ring("login", "login", "guard_gaps"),
     ring("guards", "guards", "guard_properties", "--seed=1"),
     ring("problems", lanes=2),
+    ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
     ring("explain", "explain_properties", "--seed=1"),
     ring("acme"),
     ring("expose"),
