@@ -11,6 +11,7 @@ restored on new hosts. The promises:
 - the history of writes and reads is as test_chaos.py demands.
 """
 
+import calendar
 import contextlib
 import itertools
 import json
@@ -200,17 +201,22 @@ class Life:
             if failure := echo_failure(connection):
                 raise BrokenPromise(f"after the cut {failure}")
 
+    def has_lasting_authority(self, host):
+        """A CA outlasts its lifetime when the clocks have been set back."""
+        ends = [calendar.timegm(time.strptime(held["notAfter"], "%Y-%m-%dT%H:%M:%SZ")) for held in host.get("/v1/certificates")
+                if held["kind"] == "ca" and f"CN={host.name} " in held["name"]]
+        return max(ends) > time.time() + self.cluster.clock + 4 * LIFETIME
+
     def outlast_certificates(self, hosts):
         """A control node signs for itself, for as long as the CA lasts that the others know."""
-        cluster = self.cluster
-        signing = [host for host in hosts if host in cluster.members and cluster.lifetimes["authoritySeconds"] > YEAR]
+        signing = [host for host in hosts if host in self.cluster.members and self.has_lasting_authority(host)]
         end = time.monotonic() + LIFETIME
         for host in hosts:
             if host not in signing:
                 wait_until_none(lambda: claim_without_certificates(host))
         # They were issued at different times.
         time.sleep(max(LIFETIME / 2, end - time.monotonic()))
-        for host in signing:
+        for host in filter(self.has_lasting_authority, signing):
             wait_until_none(lambda: not host.get("/v1/status")["ready"] and f"{host.name} is not ready")
 
     def lost_quorum(self):
