@@ -31,7 +31,7 @@ SOCKET_CALLS = {"readv", "writev", "send", "__send", "recv", "__recv", "epoll_ct
                 "recvfrom", "getsockname", "sendmsg", "syscall"}
 SYSTEM_CALLS = SOCKET_CALLS | {"read", "write", "epoll_wait", "close"}
 # Done after so much time, not for a request: it is left out, or a slow machine would count more.
-TIMED = ["$s5Proxy11LoadShedderC11watchMemoryyyF", "$s5Proxy19PastRequestRecorderV10keepOrTell8isTracedySb_tF",
+TIMED = ["$s5Proxy11LoadShedderC9watchHostyyF", "$s5Proxy19PastRequestRecorderV10keepOrTell8isTracedySb_tF",
          "$s5Proxy13HTTP1UpstreamC7isStaleSbyF"]
 ALLOCATIONS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc"}
 
