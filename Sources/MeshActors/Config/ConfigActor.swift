@@ -20,10 +20,12 @@ public distributed actor ConfigActor: MeshActor {
   private let domain: String
   /// Whether objects may direct what other namespaces send to hosts that are not their own namespace's.
   private let isolatesTenants: Bool
-  private let nodePorts: NodePorts?
+  private let nodePorts: NodePorts
   private let wallSeconds: @Sendable () -> Int64
   /// The publisher has decoded the same objects: sharing them saves the time and the memory.
-  private let snapshots: SnapshotPublisher?
+  private let snapshots: SnapshotPublisher
+  private let hostGrants: HostGrants
+  private let otherSites: @Sendable () -> [SiteView]
   private let proposals: RemoteProposals
   private let decided: RemoteDecision.Report
   private var decoded = DecodedObjects()
@@ -36,8 +38,9 @@ public distributed actor ConfigActor: MeshActor {
 
   /// - Parameter nodePorts: ports that no Gateway may open.
   public init(
-    cluster: ClusterRuntime, domain: String, isolatesTenants: Bool = false, nodePorts: NodePorts? = nil,
-    snapshots: SnapshotPublisher? = nil, wallSeconds: @escaping @Sendable () -> Int64, decided: @escaping RemoteDecision.Report,
+    cluster: ClusterRuntime, domain: String, isolatesTenants: Bool, nodePorts: NodePorts, hostGrants: HostGrants,
+    snapshots: SnapshotPublisher, otherSites: @escaping @Sendable () -> [SiteView],
+    wallSeconds: @escaping @Sendable () -> Int64, decided: @escaping RemoteDecision.Report,
     actorSystem: SocketActorSystem
   ) {
     self.decided = decided
@@ -48,6 +51,8 @@ public distributed actor ConfigActor: MeshActor {
     configuration = ConfigurationIndex(domain: domain)
     self.cluster = cluster
     self.snapshots = snapshots
+    self.hostGrants = hostGrants
+    self.otherSites = otherSites
     self.domain = domain
     self.actorSystem = actorSystem
   }
@@ -90,7 +95,7 @@ public distributed actor ConfigActor: MeshActor {
     if try !order.tryTake() { await withCheckedContinuation { order.wait($0) } }
     defer { order.leave() }
     if !hasCaughtUp, !change.isDryRun { try await catchUp() }
-    let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots?.decoded : nil
+    let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots.decoded : nil
     let role = cluster.view.control.roles[.configuration]
     guard role.holder == cluster.local.name else { throw notHolder() }
     // No other node could open this node's sealed Secrets, and this node could not validate theirs.
@@ -196,8 +201,7 @@ public distributed actor ConfigActor: MeshActor {
     }
     var settings = references()
     settings.teams = state.rights.teamNames
-    let host = HostAdmission(
-      grants: snapshots?.hostGrants ?? HostGrants(), cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
+    let host = HostAdmission(grants: hostGrants, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
     return ConfigurationDecision.decide(
       change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
     )
@@ -242,7 +246,7 @@ public distributed actor ConfigActor: MeshActor {
   private func references() -> ReferenceRules.Settings {
     let view = cluster.view
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
-    let sites: [SiteView] = snapshots?.sites.current.sorted ?? []
+    let sites = otherSites()
     if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
     // Every node writes its own row after each revision.
     if let known = registered,

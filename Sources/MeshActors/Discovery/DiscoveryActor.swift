@@ -1,21 +1,74 @@
 import Cluster
+import Consensus
 import Distributed
 import Membership
+import Networking
 import Primitives
+import SnapshotModel
 import Transport
 
-/// Answers for the registry of this node, where a node of an earlier version holds the discovery role: later ones go by gossip.
+/// Does the work of the discovery role on the node that holds it: gives services their addresses, and watches that all registries agree.
 public distributed actor DiscoveryActor: MeshActor {
   public static let name = "discovery"
   public static let targets = ActorTargets.discovery
 
-  private let cluster: ClusterRuntime
+  /// How long an allocation may take to be applied here: longer than the leader of an overloaded cluster collects such entries.
+  private static let applyTimeout: Duration = .seconds(10)
+  /// How long gossip may take to bring two registries into agreement.
+  package static let gracePeriod: Duration = .seconds(15)
 
-  public init(cluster: ClusterRuntime, actorSystem: SocketActorSystem) {
+  private let cluster: ClusterRuntime
+  private let snapshots: SnapshotPublisher
+  private var absentNames: AbsentNames = .init()
+
+  public init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
     self.cluster = cluster
+    self.snapshots = snapshots
     self.actorSystem = actorSystem
   }
 
   /// The digest of the registry that this node holds, to compare nodes with.
   public distributed func registryDigest() -> UInt64 { cluster.view.registry.digestHash }
+
+  /// The nodes whose registry has differed from this one's for longer than `gracePeriod`.
+  package nonisolated func nodesOutOfStep() async -> [NodeName] {
+    await whenLocal { await $0.cluster.nodesWithAnotherRegistry(forOver: Self.gracePeriod) } ?? []
+  }
+
+  /// Gives every host without an address one, and takes those of forgotten names back.
+  package nonisolated func settleAddresses() async throws { try await whenLocal { try await $0.settle() } }
+
+  /// Forgets how long names have been absent, since the role's next holder counts from the start.
+  package nonisolated func resign() async { await whenLocal { $0.absentNames = AbsentNames() } }
+
+  private func settle() async throws {
+    guard let served = await snapshots.serving else { return }
+    var hosts = served.snapshot.hostsAwaitingAddress
+    var expired: [String] = []
+    if served.trial == nil {
+      expired = expiredNames(in: served.snapshot)
+    } else {
+      // A change on trial must neither give nor take the addresses that all nodes share.
+      hosts = hosts.filter(Set(served.snapshot.services.filter { $0.origin == .registration }.map(\.host)).contains)
+    }
+    let allocations = cluster.view.control.freeAddresses(for: hosts)
+    guard !allocations.isEmpty || !expired.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
+    if !allocations.isEmpty { try await allocate(allocations, epoch) }
+    if !expired.isEmpty { _ = try await cluster.propose(.freeAddresses(expired, epoch: epoch)) }
+  }
+
+  private func expiredNames(in snapshot: MeshSnapshot) -> [String] {
+    let control = cluster.view.control
+    let abandoned = absentNames.abandoned(in: snapshot, by: control.rights.teamNames) { control.addresses[$0] != nil }
+    let names = Set(absentNames.expired(in: snapshot, at: EventLoop.monotonicNow()) + abandoned)
+    return Array(names.sorted().filter { control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax))
+  }
+
+  /// Returns when this node has applied it: until then each new row would have the same addresses proposed again.
+  private func allocate(_ allocations: [AddressAllocation], _ epoch: RoleEpoch) async throws {
+    guard case .applied = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) else { return }
+    await awaitView(of: cluster, after: .addresses, by: .now + Self.applyTimeout) { view in
+      allocations.contains { view.control.addresses[$0.host] != nil }
+    }
+  }
 }

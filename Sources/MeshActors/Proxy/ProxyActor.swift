@@ -1,4 +1,5 @@
 import Distributed
+import Inspection
 import Membership
 import Primitives
 import Proxy
@@ -13,15 +14,18 @@ public distributed actor ProxyActor: MeshActor {
 
   private let publisher: SnapshotPublisher
   private let traffic: TrafficRecorder
-  private let secrets: SecretBorrower?
-  private let keySets: JWKSCache
+  private let replaced: ReplacedProcesses
+  private let fetchMissing: @Sendable () async -> Void
+  private let releaseReport: @Sendable (ReleaseQuestion) -> ReleaseReport?
 
-  public init(
-    publisher: SnapshotPublisher, traffic: TrafficRecorder, secrets: SecretBorrower? = nil, keySets: JWKSCache,
-    actorSystem: SocketActorSystem
+  /// - Parameter fetchMissing: returns when what the served revision refers to, such as Secrets and key sets, is served too.
+  package init(
+    publisher: SnapshotPublisher, traffic: TrafficRecorder, replaced: ReplacedProcesses, actorSystem: SocketActorSystem,
+    releaseReport: @escaping @Sendable (ReleaseQuestion) -> ReleaseReport?, fetchMissing: @escaping @Sendable () async -> Void
   ) {
-    self.keySets = keySets
-    self.secrets = secrets
+    self.replaced = replaced
+    self.fetchMissing = fetchMissing
+    self.releaseReport = releaseReport
     self.publisher = publisher
     self.traffic = traffic
     self.actorSystem = actorSystem
@@ -30,11 +34,8 @@ public distributed actor ProxyActor: MeshActor {
   /// Returns when this node's workers serve the revision or a later one; the revision they serve.
   public distributed func awaitServing(revision: UInt64) async throws -> UInt64 {
     let served = try await publisher.awaitServing(revision: revision)
-    if await secrets?.settle() == true { await publisher.refresh() }
-    // Until its key set is there, a new rule refuses valid tokens.
-    await keySets.follow(publisher)
-    if await keySets.settle() { await publisher.refresh() }
-    try await publisher.replaced.awaitServing(revision: revision)
+    await fetchMissing()
+    try await replaced.awaitServing(revision: revision)
     return served
   }
 
@@ -53,23 +54,23 @@ public distributed actor ProxyActor: MeshActor {
   public distributed func unopenedPorts() async -> [UnopenedPort] { await publisher.serving?.unopened ?? [] }
 
   /// The calls to this node's workloads and gateways, by caller and operation.
-  public distributed func recordedCalls() async -> CallReport { await publisher.recordedCalls() }
+  public distributed func recordedCalls() async -> CallReport { await publisher.runtime.recordedCalls() }
 
   /// How this node's dry-run policies would have decided.
-  public distributed func dryRunCounts() async -> [DryRunCount] { await publisher.dryRunCounts() }
+  public distributed func dryRunCounts() async -> [DryRunCount] { await publisher.runtime.dryRunCounts() }
 
   /// The traffic from this node, and the cluster events that it has seen.
   public distributed func traffic(_ question: TrafficQuestion) async -> TrafficReport {
     var report = await traffic.report(question)
-    report.release = question.release.flatMap(publisher.releases.report)
+    report.release = question.release.flatMap(releaseReport)
     return report
   }
 
   /// Requests that have passed here, as far as they are kept.
   public distributed func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
-    await publisher.pastRequests(question)
+    await publisher.runtime.pastRequests(question)
   }
 
   /// Requests that have passed here since the caller's last look.
-  public distributed func tap(_ question: TapQuestion) async -> TapReport { await publisher.tap(question) }
+  public distributed func tap(_ question: TapQuestion) async -> TapReport { await publisher.runtime.tap(question) }
 }

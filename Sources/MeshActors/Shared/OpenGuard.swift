@@ -21,11 +21,3 @@ public struct OpenGuard: Codable, Sendable, Hashable {
     }
   }
 }
-
-extension SnapshotPublisher {
-  /// The open guards of the served configuration and of the custom resources beside it, and those with an open gap.
-  public nonisolated func openGuards(beside auxiliary: AuxiliaryStore, _ gaps: [GuardGap]) async -> [OpenGuard] {
-    let unjudged: [OpenGuard] = gaps.filter { $0.effect == .open }.map { OpenGuard(RecordKey($0.key), $0.text) }
-    return await (serving?.openGuards ?? []) + OpenGuard.all(in: auxiliary) + unjudged
-  }
-}

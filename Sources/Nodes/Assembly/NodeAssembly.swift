@@ -90,11 +90,9 @@ extension NodeParts {
     let reserved = [file.path, file.joinSecretPath, self.options.logFile, audited].compactMap(\.self) + file.config
     let logs = RequestLogs(in: directory, log, reserved: reserved)
     options.openLog = { logs.sink($0) }
-    var layout = SnapshotPublisher.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
+    return SnapshotPublisher.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
       logs.options(for: wanted, over: options)
     }
-    (layout.hostGrants, layout.isBorder) = (file.hostGrants, node.border != nil)
-    return layout
   }
 
   /// Serves nothing until it gets a first snapshot.
@@ -106,8 +104,7 @@ extension NodeParts {
       workers: workers, serving: ProxyState(snapshot: empty.snapshot, options: layout.options), seed: seed)
   }
 
-  func snapshots(_ layout: SnapshotPublisher.Layout, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> SnapshotPublisher {
-    let ports = PortLog(log)
+  func features(_ settings: MeshSettings, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> ServedFeatures {
     let replaced = ReplacedProcesses()
     let capture = HostCapture(
       node: node.name, incarnation: incarnation, directory: directory,
@@ -119,29 +116,55 @@ extension NodeParts {
     let attached = AttachedUnits(remembered: stored ?? []) { [storage] records in
       storage.set(StoredFact.attachedUnits, records.isEmpty ? nil : (try? JSONEncoder().encode(records)).map { Array($0) })
     }
+    return ServedFeatures(
+      cluster: cluster, settings: settings, grants: file.hostGrants, hostCapture: capture, attachedUnits: attached,
+      replaced: replaced)
+  }
+
+  func snapshots(
+    _ layout: SnapshotPublisher.Layout, _ features: ServedFeatures, for proxy: ProxyRuntime, _ cluster: ClusterRuntime,
+    waking discovery: Wakeup
+  ) -> SnapshotPublisher {
+    let ports = PortLog(log)
+    let capture = CaptureFeed(node: node.name, rules: features.hostCapture, units: features.attachedUnits)
+    let sites = SiteFeed(cluster.local, isBorder: node.border != nil, clock: clock, for: features.sites)
+    // Objects pass the inputs in this order: guards are judged as they are stored, and the objects of a trial are confined, too.
+    let inputs: [any SnapshotInput] = [
+      features.guardObjects, TrialFeed(cluster.local), features.confinement, sites, features.releases, features.keyServers,
+      features.logins, features.movingAddresses, capture, ChallengeFeed(),
+    ]
+    let subscribers: [any SnapshotSubscriber] = [
+      capture, features.movingAddresses, features.keyServers, features.sites, discovery,
+    ]
     return SnapshotPublisher(
-      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture, replaced: replaced,
-      attachedUnits: attached, clock: clock,
+      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, inputs: inputs, subscribers: subscribers,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },
       report: { ports.note($0, open: $1) })
   }
 
   /// The actors that other nodes call. The system holds them weakly.
   func actors(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ traffic: TrafficRecorder,
-    _ secrets: SecretBorrower, _ keySets: JWKSCache, borrowingFor proxy: ProxyRuntime
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ features: ServedFeatures,
+    _ traffic: TrafficRecorder, _ secrets: SecretBorrower, _ keySets: JWKSCache, borrowingFor proxy: ProxyRuntime
   ) -> [any MeshActor] {
     let wallSeconds: @Sendable () -> Int64 = { [clock] in clock.seconds }
     let decided: RemoteDecision.Report = { [audit] in audit?.note($0) }
     return [
-      ProxyActor(publisher: snapshots, traffic: traffic, secrets: secrets, keySets: keySets, actorSystem: system),
+      ProxyActor(publisher: snapshots, traffic: traffic, replaced: features.replaced, actorSystem: system) {
+        features.releases.report($0)
+      } fetchMissing: {
+        if await secrets.settle() { await snapshots.refresh() }
+        // Until its key set is there, a new rule refuses valid tokens.
+        await keySets.follow(snapshots)
+        if await keySets.settle() { await snapshots.refresh() }
+      },
       CredentialActor(cluster: cluster, snapshots: snapshots, authority: authority, clock: clock, actorSystem: system),
       ConfigActor(
         cluster: cluster, domain: file.domain, isolatesTenants: file.configuration.isolatesTenants, nodePorts: file.nodePorts,
-        snapshots: snapshots, wallSeconds: wallSeconds, decided: decided, actorSystem: system),
+        hostGrants: file.hostGrants, snapshots: snapshots, otherSites: { features.sites.current.sorted },
+        wallSeconds: wallSeconds, decided: decided, actorSystem: system),
       CertificateAuthorityActor(
         cluster: cluster, authority: authority, lifetimes: lifetimes, wallSeconds: wallSeconds, actorSystem: system),
-      DiscoveryActor(cluster: cluster, actorSystem: system),
       JoinSecretActor(cluster: cluster, files: secretFiles, decided: decided, actorSystem: system),
       RateLimitActor(
         cluster: cluster, snapshots: snapshots, wallMilliseconds: clock.milliseconds, actorSystem: system,
@@ -156,10 +179,6 @@ extension NodeParts {
     HTTPClient(loop: loop, proxies: forwardProxies) { name, answer in proxy.lookUp(name, answer) }
   }
 
-  func reach(_ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher) -> ObjectReach {
-    ObjectReach(cluster: cluster, snapshots: snapshots) { ClusterFile.addressesOfThisHost() }
-  }
-
   func bundles(for snapshots: SnapshotPublisher, resolvingBy proxy: ProxyRuntime, on loop: EventLoop, seed: UInt64)
     -> SPIFFEBundleCache
   {
@@ -170,25 +189,25 @@ extension NodeParts {
   }
 
   func keySets(
-    for snapshots: SnapshotPublisher, _ cluster: ClusterRuntime, resolvingBy proxy: ProxyRuntime, on loop: EventLoop,
-    seed: UInt64
+    for snapshots: SnapshotPublisher, _ servers: KeyServers, _ reach: ObjectReach, resolvingBy proxy: ProxyRuntime,
+    on loop: EventLoop, seed: UInt64
   ) -> JWKSCache {
     JWKSCache(
       client: Self.client(resolvingBy: proxy, on: loop),
-      mesh: KeyServerClient(snapshots: snapshots, proxy: proxy), reach: reach(cluster, snapshots),
+      mesh: KeyServerClient(snapshots: snapshots, servers: servers, proxy: proxy), reach: reach,
       allowedHosts: Set(file.keySetHosts),
       directory: "\(directory)/key-sets", seed: seed,
-      unixSeconds: { [clock] in clock.seconds }, tell: { [log] in log.note($0) }, changed: { await snapshots.use($0) })
+      unixSeconds: { [clock] in clock.seconds }, tell: { [log] in log.note($0) },
+      changed: { if servers.use($0) { await snapshots.refresh() } })
   }
 
   func logins(
-    _ access: ConnectedCluster, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, for proxy: ProxyRuntime,
-    on loop: EventLoop
+    _ access: ConnectedCluster, _ served: ServedLogins, _ reach: ObjectReach, for proxy: ProxyRuntime, on loop: EventLoop
   ) -> LoginController {
     LoginController(
-      cluster: access, served: snapshots.logins, desk: proxy.logins,
+      cluster: access, served: served, desk: proxy.logins,
       client: Self.client(resolvingBy: proxy, on: loop),
-      reach: reach(cluster, snapshots), allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
+      reach: reach, allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
       warn: { [log] in log.warning($0) })
   }
 
@@ -196,20 +215,17 @@ extension NodeParts {
     CertificateController(
       on: OrderingNode(
         cluster: node.access, loop: node.loop, lookUp: { [proxy = node.proxy] in proxy.lookUp($0, $1) },
-        http: Self.client(resolvingBy: node.proxy, on: node.loop), reach: reach(node.cluster, node.snapshots),
+        http: Self.client(resolvingBy: node.proxy, on: node.loop), reach: node.reach,
         hooks: file.dnsHooks.programs,
         tell: { [log] in log.note($0) }))
   }
 
   func modules(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, for proxy: ProxyRuntime,
-    on loop: EventLoop
-  )
-    -> WasmModuleLoader
-  {
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ reach: ObjectReach, for proxy: ProxyRuntime, on loop: EventLoop
+  ) -> WasmModuleLoader {
     for problem in Self.forwardProxies.problems { log.warning(problem) }
     let fetcher = ModuleFetcher(
-      client: Self.client(resolvingBy: proxy, on: loop), reach: reach(cluster, snapshots), allowedHosts: file.moduleHosts,
+      client: Self.client(resolvingBy: proxy, on: loop), reach: reach, allowedHosts: file.moduleHosts,
       insecureRegistries: file.insecureRegistries)
     return WasmModuleLoader(
       cluster: cluster, system: system, proxy: proxy, fetcher: fetcher, directory: "\(directory)/modules",

@@ -103,7 +103,7 @@ public enum NodeProcess {
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
     ForeignPortRecord.attach(to: runtime.proxy.foreignPorts, runtime.parts)
     try await runtime.start()
-    if let process = predecessor?.process { runtime.snapshots.replaced.expect(process, at: EventLoop.monotonicNow()) }
+    if let process = predecessor?.process { runtime.features.replaced.expect(process, at: EventLoop.monotonicNow()) }
     await predecessor?.dismiss()
     ServiceManager.notify("READY=1")
     await runtime.startComponents(.established)

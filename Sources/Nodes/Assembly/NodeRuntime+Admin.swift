@@ -16,7 +16,7 @@ extension NodeRuntime: NodeControl {
       startedAt: startedAt)
     return NodeServices(
       settings: settings, cluster: cluster, system: system, links: links, proxy: proxy, snapshots: snapshots,
-      workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, xds: xds,
+      workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, features: features, xds: xds,
       ownTraffic: ownTraffic, meshTraffic: meshTraffic,
       authority: parts.authority, secretFiles: parts.secretFiles, catchingUp: catchingUp, clock: parts.clock,
       loop: loop, audit: parts.audit, state: adminState, control: self)

@@ -49,7 +49,7 @@ extension NodeRuntime {
   }
 
   /// Why the served certificates, or the clock by which they are judged, keep calls between nodes from working.
-  func certificateFaults(in serving: SnapshotPublisher.Serving) async -> [Problem] {
+  func certificateFaults(in serving: ServedSnapshot) async -> [Problem] {
     let own = serving.certificates?.node ?? parts.identity
     let workloads = serving.certificates?.workloads ?? [:]
     let now = parts.clock.seconds

@@ -27,7 +27,7 @@ extension NodeRuntime {
       logins,
       BackgroundJob { await self.followCluster() },
       firstConfiguration,
-      BackgroundJob { await self.allocateAddresses() },
+      DiscoveryRole(node: self),
       FetchedDocuments(node: self),
       ProxyProblems(node: self),
       BackgroundJob { await self.ownTraffic.run() },
@@ -35,7 +35,6 @@ extension NodeRuntime {
       TrialController(cluster: access, report: reportTrial),
       releaseController,
       BackgroundJob { await self.catchingUp.run(self.configuration) },
-      BackgroundJob { await self.watchRegistry() },
       BackgroundJob { await Self.returnMemory() },
       joinSecretSynchronizer,
       CertificateWatch(node: self),
@@ -51,8 +50,8 @@ extension NodeRuntime {
       },
       maintenanceController,
       BackgroundJob { await ControlKeyFile(in: self.parts.directory).follow(self.cluster) },
-      ReplacedProcessWatch(replaced: snapshots.replaced),
-      StoppedUnitWatch(snapshots: snapshots),
+      ReplacedProcessWatch(replaced: features.replaced),
+      StoppedUnitWatch(snapshots: snapshots, units: features.attachedUnits),
       AttachmentProblems(reports: adminState.attachments),
       BackgroundJob(.accepting) { await self.followGrant() },
       BackgroundJob(.accepting) { if let token = self.options.siteToken { await self.joinSite(by: token) } },
@@ -112,7 +111,7 @@ extension NodeRuntime {
 
   private var releaseController: ReleaseController {
     ReleaseController(
-      cluster: access, local: snapshots.releases, refreshSnapshot: { [snapshots] in await snapshots.refresh() },
+      cluster: access, local: features.releases, refreshSnapshot: { [snapshots] in await snapshots.refresh() },
       countUnanswered: { [proxy] in await proxy.countUnansweredForReleases() },
       report: { [log, audit = parts.audit] record, revision in
         log.info(record.sentence)
@@ -129,6 +128,6 @@ extension NodeRuntime {
         let event = ClusterEvent.role(address, to: name.string, epoch: claim, because: reason, at: clock.milliseconds())
         Task { await ownTraffic.note([event]) }
       })
-    return AddressController(cluster: access, addresses: snapshots.movingAddresses, loop: loop, in: surroundings)
+    return AddressController(cluster: access, addresses: features.movingAddresses, loop: loop, in: surroundings)
   }
 }

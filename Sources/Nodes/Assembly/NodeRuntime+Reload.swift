@@ -56,7 +56,7 @@ extension NodeRuntime {
       guard await fallBack(with: descriptors, isToldToEnd) else { return false }
     }
     await stopComponents(.replaced)
-    await snapshots.hostCapture.stop()
+    await features.hostCapture.stop()
     _ = await proxy.drain(within: .zero)
     DescriptorStore.shared.relinquish()
     return true

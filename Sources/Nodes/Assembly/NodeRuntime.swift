@@ -25,11 +25,14 @@ actor NodeRuntime {
   nonisolated let cluster: ClusterRuntime
   nonisolated let proxy: ProxyRuntime
   nonisolated let snapshots: SnapshotPublisher
+  nonisolated let features: ServedFeatures
+  nonisolated let reach: ObjectReach
+  nonisolated let newSnapshot: Wakeup = .init()
   private nonisolated let actors: [any MeshActor]
   nonisolated let ownTraffic: TrafficRecorder
   nonisolated let meshTraffic: TrafficCollection
   nonisolated let adminState: AdminState
-  nonisolated let discovery: DiscoveryController
+  nonisolated let discovery: DiscoveryActor
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
   nonisolated let sites: SiteController
@@ -69,9 +72,6 @@ actor NodeRuntime {
   private(set) var reasonToEnd: String? { didSet { attention.signal() } }
   /// The leader's state, with which this node starts again because its own history is another one.
   private(set) var replacement: ControlState? { didSet { attention.signal() } }
-  private(set) var outOfStep: [NodeName] = []
-  /// After a change has been compiled: before that, the snapshot lacks its new services.
-  private let allocationWakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The system holds it weakly.
   private var diagnosis: DiagnosisActor?
 
@@ -92,23 +92,28 @@ actor NodeRuntime {
       system = parts.actorSystem(of: cluster)
       let layout = try parts.proxyLayout()
       proxy = try parts.proxy(layout, seed: seeds.next())
-      snapshots = parts.snapshots(layout, for: proxy, cluster)
+      features = parts.features(layout.settings, for: proxy, cluster)
+      snapshots = parts.snapshots(layout, features, for: proxy, cluster, waking: newSnapshot)
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
-    ownTraffic = TrafficRecorder(proxy: proxy, capture: snapshots.hostCapture, clock: clock)
+    reach = ObjectReach(cluster: cluster, snapshots: snapshots, served: features.confinement) {
+      ClusterFile.addressesOfThisHost()
+    }
+    ownTraffic = TrafficRecorder(proxy: proxy, capture: features.hostCapture, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
     adminState = AdminState(
-      meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, directory: file.dataDirectory(of: node))
-    modules = parts.modules(system, cluster, snapshots, for: proxy, on: loop)
+      meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, features: features,
+      directory: parts.directory)
+    modules = parts.modules(system, cluster, reach, for: proxy, on: loop)
     borrowedSecrets = SecretBorrower(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
-    keySets = parts.keySets(for: snapshots, cluster, resolvingBy: proxy, on: loop, seed: seeds.next())
+    keySets = parts.keySets(for: snapshots, features.keyServers, reach, resolvingBy: proxy, on: loop, seed: seeds.next())
     let access = ConnectedCluster(cluster, system: system, clock: clock)
-    logins = parts.logins(access, cluster, snapshots, for: proxy, on: loop)
+    logins = parts.logins(access, features.logins, reach, for: proxy, on: loop)
     actors =
-      parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
-        LoginActor(sessions: logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
+      parts.actors(system, cluster, snapshots, features, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
+        LoginActor(sessions: logins, served: features.logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
         ChallengeActor(cluster: cluster, snapshots: snapshots, secrets: borrowedSecrets, actorSystem: system),
         ModuleActor(loader: modules, actorSystem: system),
         RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
@@ -117,14 +122,14 @@ actor NodeRuntime {
     configuration = ConfigurationClient(cluster: cluster, system: system)
     firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
     serving = RevisionPropagation(cluster: cluster, system: system)
-    discovery = DiscoveryController(cluster: cluster)
+    discovery = DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system)
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
     let border = SiteController.Surroundings(
       cluster: cluster, snapshots: snapshots, identities: identities, lookUp: { [proxy] in proxy.lookUp($0, $1) },
       storage: parts.storage, tell: { log.note($0) })
-    sites = SiteController(as: node.border, cluster: access, sites: snapshots.sites, directory: parts.directory, in: border)
+    sites = SiteController(as: node.border, cluster: access, sites: features.sites, directory: parts.directory, in: border)
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }
@@ -257,7 +262,6 @@ actor NodeRuntime {
         await keySets.follow(snapshots)
         await modules.want(snapshots.modules)
       }
-      if !change.isDisjoint(with: [.objects, .registry, .roles, .addresses]) { allocationWakeups.continuation.yield() }
       if view.heldRoles.contains(.configuration), view.control.revision == .zero { firstConfiguration.wakeup.signal() }
     }
   }
@@ -266,27 +270,6 @@ actor NodeRuntime {
   private func followBundles() async {
     guard let snapshot = await snapshots.serving?.snapshot, snapshot.revision > 0 else { return }
     await bundles.want(snapshot.settings.workloadTLS.authorities.bundleURLs)
-  }
-
-  /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
-  func allocateAddresses() async {
-    for await _ in allocationWakeups.stream {
-      guard let serving = await snapshots.serving else { continue }
-      let settle = serving.trial == nil ? discovery.settleAddresses(of:) : discovery.settleAddresses(ofRegistrationsIn:)
-      do { try await settle(serving.snapshot) } catch { log.warning("allocating service addresses: \(error)") }
-    }
-  }
-
-  func watchRegistry() async {
-    while !Task.isCancelled {
-      try? await Task.sleep(for: .seconds(5))
-      allocationWakeups.continuation.yield()
-      let lagging = await discovery.nodesOutOfStep(gracePeriod: .seconds(15))
-      if lagging != outOfStep, !lagging.isEmpty {
-        log.warning("the registry of \(lagging.map(\.string).joined(separator: ", ")) differs from this node's for 15 s")
-      }
-      outOfStep = lagging
-    }
   }
 
   /// Returns to the system the memory that the start, a change, a handshake storm or a burst of traffic has left free.
@@ -331,7 +314,7 @@ actor NodeRuntime {
     let plan = DrainPlan(drain, from: .now)
     await gateways.leave()
     await workloads.leave(within: plan.workloads)
-    await snapshots.hostCapture.stop()
+    await features.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
     await stopComponents(.draining(until: .now + plan.clients(at: .now)))

@@ -67,11 +67,6 @@ struct ClusterProblems: NodeComponent {
 
   private func ofGossip(_ view: ClusterView) async -> [Problem] {
     var problems: [Problem] = []
-    if case let lagging = await node.outOfStep.map(\.string), !lagging.isEmpty {
-      let text = "registries out of step: \(lagging.joined(separator: ", "))"
-      problems.append(
-        Problem(.gossipFailure, text, remedy: "check that TCP and UDP \(node.file.ports.link) are open between the hosts"))
-    }
     if case let unreached = await node.cluster.unreachedByUDP.map(\.string).sorted(), !unreached.isEmpty {
       let text =
         "gossip by UDP gets no answer from \(unreached.joined(separator: ", ")), so updates spread slowly: "

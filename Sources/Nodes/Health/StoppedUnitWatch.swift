@@ -10,9 +10,13 @@ actor StoppedUnitWatch: NodeComponent {
   private static let interval: Duration = .seconds(2)
 
   private let snapshots: SnapshotPublisher
+  private let units: AttachedUnits
   private var strangers: [Problem] = []
 
-  init(snapshots: SnapshotPublisher) { self.snapshots = snapshots }
+  init(snapshots: SnapshotPublisher, units: AttachedUnits) {
+    self.snapshots = snapshots
+    self.units = units
+  }
 
   nonisolated var startPhase: StartPhase { .established }
 
@@ -20,8 +24,8 @@ actor StoppedUnitWatch: NodeComponent {
     var before: [Problem] = []
     while (try? await Task.sleep(for: Self.interval)) != nil {
       let stopped = await snapshots.serving?.stoppedUnits ?? []
-      if !stopped.isEmpty, snapshots.attachedUnits.forgetDetached() { await snapshots.refresh() }
-      let found = Self.strangers(at: snapshots.attachedUnits.withoutProcesses(besides: stopped))
+      if !stopped.isEmpty, units.forgetDetached() { await snapshots.refresh() }
+      let found = Self.strangers(at: units.withoutProcesses(besides: stopped))
       // A unit that runs is without its registration for a second when the process that holds it starts anew.
       strangers = found.filter(before.contains)
       before = found

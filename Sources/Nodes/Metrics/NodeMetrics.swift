@@ -22,7 +22,7 @@ struct NodeMetrics {
     families += await [problems(), node.ownTraffic.refusalMetric(), udpPorts()] + gossip(node.cluster.gossipRefusals)
     for component in node.components { families += await component.metrics() }
     guard statistics.isKnown else { return families }
-    let replaced = node.snapshots.replaced.counters
+    let replaced = node.features.replaced.counters
     return families + (replaced.isEmpty ? statistics.metrics : MetricFamily.merged([statistics.metrics, replaced]))
   }
 

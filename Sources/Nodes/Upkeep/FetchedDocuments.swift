@@ -12,7 +12,7 @@ struct FetchedDocuments: NodeComponent {
 
   func run() async {
     async let missed: Void = refreshMissedKeySets()
-    for await _ in node.snapshots.keyServers.changes.stream { await node.keySets.follow(node.snapshots) }
+    for await _ in node.features.keyServers.changes.stream { await node.keySets.follow(node.snapshots) }
     await missed
   }
 

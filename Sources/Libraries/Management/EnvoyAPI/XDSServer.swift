@@ -83,7 +83,7 @@ public actor XDSServer {
     guard let serving = await snapshots.serving else { return nil }
     return ResourceInputs(
       snapshot: serving.snapshot, nodeAddress: nodeAddress, identities: await identities.holdings.workloads,
-      trusted: await snapshots.trustedDomains, keySets: await snapshots.allKeySets, trial: serving.trial)
+      trusted: await snapshots.trustedDomains, keySets: serving.keySets, trial: serving.trial)
   }
 
   /// The certificate files for the workload that a process has registered.

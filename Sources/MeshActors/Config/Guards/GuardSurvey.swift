@@ -13,7 +13,7 @@ public struct GuardSurvey: Sendable {
   private let objects: [StoredObject]
   private let settings: ReferenceRules.Settings
 
-  init(_ view: ClusterView, _ known: GuardObjects, _ mesh: MeshSettings, _ sites: [SiteView]) {
+  package init(_ view: ClusterView, _ known: GuardObjects, _ mesh: MeshSettings, _ sites: [SiteView]) {
     var settings: ReferenceRules.Settings = ReferenceRules.Settings(registeredIn: view, domain: mesh.domain)
     settings.isolatesTenants = view.control.settings.isolatesTenants ?? mesh.isolatesTenants
     settings.teams = view.control.rights.teamNames
@@ -42,14 +42,16 @@ public struct GuardSurvey: Sendable {
 }
 
 /// The objects that the compiler was given, as far as guards depend on them. Reading them does not wait for the compiler.
-final class GuardObjects: Sendable {
+package final class GuardObjects: SnapshotInput {
   private let known: Mutex<(revision: LogIndex?, objects: [ObjectKey: StoredObject])> = Mutex((nil, [:]))
 
-  func take(_ change: DecodedObjects.Change, at revision: LogIndex) {
+  package init() {}
+
+  package func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
     known.withLock { known in
-      known.revision = revision
+      known.revision = round.control.revision
       let new: [StoredObject]
-      switch change {
+      switch round.objects {
       case .everything(let objects): (known.objects, new) = ([:], objects)
       case .some(let gone, let put):
         for key in gone { known.objects[key] = nil }

@@ -24,14 +24,17 @@ public struct ObjectReach: Sendable {
   }
 
   /// - Parameter interfaces: the present addresses of this host.
-  public init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, interfaces: @escaping @Sendable () -> Set<String>) {
+  package init(
+    cluster: ClusterRuntime, snapshots: SnapshotPublisher, served: Confinement,
+    interfaces: @escaping @Sendable () -> Set<String>
+  ) {
     self.init(
       confinement: {
         // The served objects are ahead of the log after a start, and behind it later.
-        var rules: HostConfinement = snapshots.confinement.withLock { $0 }
-        let logged: HostConfinement = HostConfinement(snapshots.hostGrants, cluster.view.control.rights)
-        (rules.grants, rules.isHardened) = (logged.grants, rules.isHardened || logged.isHardened)
-        rules.teams.formUnion(logged.teams)
+        var rules = served.feed.rules
+        let logged = cluster.view.control.rights
+        rules.isHardened = rules.isHardened || logged.isHardened
+        rules.teams.formUnion(logged.teamNames)
         return rules
       },
       nodes: {

@@ -17,21 +17,6 @@ public struct RemoteDecision: Sendable {
   /// As that node reports it, which nobody else can check; empty where it names nobody.
   public let person: String
 
-  /// Looks up a person's name, which can take time. A type of its own, since a task-local function crashes when Swift 6.3 optimises.
-  public struct Asker: Sendable {
-    private let name: @Sendable () -> String?
-    let uid: UInt32?
-    let process: Int32?
-
-    public init(uid: UInt32? = nil, process: Int32? = nil, name: @escaping @Sendable () -> String?) {
-      (self.uid, self.process, self.name) = (uid, process, name)
-    }
-
-    public func callAsFunction() -> String? { name() }
-  }
-
-  /// The person for whom this task proposes commands.
-  @TaskLocal public static var asker: Asker?
 }
 
 extension RemoteDecision {

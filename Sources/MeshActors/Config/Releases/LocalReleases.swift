@@ -5,23 +5,8 @@ import MeshObjects
 import SnapshotModel
 import Synchronization
 
-/// A query for one node's counts of one release.
-public struct ReleaseQuestion: Sendable, Codable {
-  var service: ObjectKey
-  /// `Release.began`
-  var began: UInt64
-  /// The last step that the asker has.
-  var after: UInt64
-
-  package init(service: ObjectKey, began: UInt64, after: UInt64) {
-    self.service = service
-    self.began = began
-    self.after = after
-  }
-}
-
 /// This node's part in releases: what its compiler splits, what its workers have counted, and where it has stopped by itself.
-public final class LocalReleases: Sendable {
+public final class LocalReleases: SnapshotInput {
   private struct Followed: Sendable {
     var record: ReleaseRecord
     var plan: ReleasePlan?
@@ -43,8 +28,13 @@ public final class LocalReleases: Sendable {
 
   private let followed: Mutex<[ObjectKey: Followed]> = Mutex([:])
 
-  /// The releases of a state, for the compiler.
-  func splits(in control: ControlState) -> [ObjectKey: ServiceRelease] {
+  package init() {}
+
+  package func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
+    compiler.use(releases: splits(in: round.control))
+  }
+
+  private func splits(in control: ControlState) -> [ObjectKey: ServiceRelease] {
     followed.withLock { followed in
       var now: [ObjectKey: Followed] = [:]
       for service in control.auxiliary.mesh[ReleaseRecord.kind].keys.compactMap(ReleaseRecord.service) {
@@ -88,7 +78,7 @@ public final class LocalReleases: Sendable {
     followed.withLock { $0.values.filter { $0.ledger.hasStopped && $0.split != nil }.map(\.record) }.sorted { $0.id < $1.id }
   }
 
-  func report(_ question: ReleaseQuestion) -> ReleaseReport? {
+  package func report(_ question: ReleaseQuestion) -> ReleaseReport? {
     followed.withLock { followed in
       guard let one = followed[question.service], one.record.release.began == question.began else { return nil }
       return one.ledger.report(after: question.after)

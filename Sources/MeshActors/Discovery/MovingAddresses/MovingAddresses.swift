@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import MeshCompiler
 import MeshObjects
 import Networking
 import Primitives
@@ -9,7 +10,7 @@ import SnapshotModel
 import Synchronization
 
 /// The moving addresses of the snapshot that is served, and who holds them by the rows of the cluster.
-public final class MovingAddresses: Sendable {
+public final class MovingAddresses: SnapshotInput, SnapshotSubscriber {
   package struct Entry: Sendable {
     package let definition: MovingAddress
     package let address: IPAddress
@@ -41,8 +42,18 @@ public final class MovingAddresses: Sendable {
     set { if unstoredDrain.exchange(newValue, ordering: .relaxed) != newValue { changes.signal() } }
   }
 
-  /// Before the listeners of a snapshot are opened.
-  func expect(_ addresses: [MovingAddress]) { AbsentAddresses.inForce = Set(addresses.compactMap { IPAddress($0.address) }) }
+  package init() {}
+
+  /// Lets listeners open at addresses that this host does not hold yet.
+  package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+    AbsentAddresses.inForce = Set(compiler.movingAddresses.compactMap { IPAddress($0.address) })
+  }
+
+  package nonisolated(nonsending) func willAnnounce(
+    _ served: inout ServedSnapshot, _ round: SnapshotRound, _ compiler: SnapshotCompiler
+  ) async {
+    use(compiler.movingAddresses, servedBy: served.listeners, of: served.snapshot)
+  }
 
   func use(_ addresses: [MovingAddress], servedBy listeners: [ListenerStatus], of snapshot: MeshSnapshot?) {
     let entries = addresses.prefix(ElectionLimits.addressesMax).compactMap { definition -> Entry? in

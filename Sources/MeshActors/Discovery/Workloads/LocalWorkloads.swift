@@ -72,20 +72,7 @@ public actor LocalWorkloads {
     self.prepare = prepare
   }
 
-  /// The needs of this node's workloads at one moment.
-  public struct Needs: Sendable {
-    /// Grows with every change, so that an older answer never replaces a newer one.
-    public var version: UInt64
-    public var outboundPorts: [WorkloadKey: UInt16]
-    public var forwards: [WorkloadKey: [PortForward]]
-    public var captures: [WorkloadKey: WorkloadRegistration.Capture]
-    public var hostCaptures: [WorkloadKey: HostCaptureSettings]
-    public var users: [WorkloadKey: WorkloadUsers]
-    /// The identities, each with the workload that shows that this node hosts it.
-    public var accounts: [AccountKey: WorkloadKey]
-  }
-
-  public var needs: Needs {
+  public var needs: WorkloadNeeds {
     var best: [AccountKey: (stays: Int, key: WorkloadKey)] = [:]
     // A healthy workload shows an account better than one that leaves. Every registration asks, so nothing is sorted.
     for (key, entry) in entries {
@@ -94,7 +81,7 @@ public actor LocalWorkloads {
       let rank = (entry.health == .leaving ? 0 : 1, key)
       if best[account].map({ $0 < rank }) ?? true { best[account] = rank }
     }
-    return Needs(
+    return WorkloadNeeds(
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
       hostCaptures: entries.compactMapValues(\.registration.hostCapture), users: entries.mapValues(\.registration.access),

@@ -37,20 +37,9 @@ public struct WorkloadRegistration: Sendable, Hashable {
   /// Further ports on which it listens, each with a name of its own.
   public var otherPorts: [WorkloadRow.Port] = []
   /// Where its calls arrive, when it has a network of its own; its address is the one by which this node names that.
-  public var capture: Capture?
+  public var capture: NetworkCapture?
   /// Set where its traffic is captured in the host's network.
   public var hostCapture: HostCaptureSettings?
-
-  /// The ports of a private network at which this node takes what an application calls.
-  public struct Capture: Sendable, Hashable {
-    public var address: IPAddress
-    public var ports: Set<UInt16>
-
-    public init(_ network: PrivateNetwork) {
-      address = network.address
-      ports = network.ports
-    }
-  }
 
   /// Where the application shows metrics of its own, in Prometheus' text; nil: nowhere.
   public var metrics: MetricsPath?
@@ -109,32 +98,6 @@ public struct MetricsPlace: Sendable {
     port = metrics.port
     path = metrics.path
   }
-}
-
-/// A port that a workload's node opens for it: connections go to a host and port by the mesh's rules, as opaque bytes.
-public struct PortForward: Sendable, Hashable {
-  public var port: UInt16
-  /// Lower case; IPv6 without brackets.
-  public var host: String
-  public var target: UInt16
-
-  public init(port: UInt16, host: String, target: UInt16) {
-    self.port = port
-    self.host = host
-    self.target = target
-  }
-}
-
-/// Names a workload of this node.
-public struct WorkloadKey: Hashable, Comparable, Sendable, CustomStringConvertible {
-  public let namespace: DNSLabel
-  public let name: DNSLabel
-  public init(namespace: DNSLabel, name: DNSLabel) {
-    self.namespace = namespace
-    self.name = name
-  }
-  public static func < (a: WorkloadKey, b: WorkloadKey) -> Bool { (a.namespace, a.name) < (b.namespace, b.name) }
-  public var description: String { "\(namespace)/\(name)" }
 }
 
 /// The last health check of a workload that is not healthy.

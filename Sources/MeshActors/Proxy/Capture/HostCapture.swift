@@ -179,13 +179,6 @@ public actor HostCapture {
   private func removeLeftovers() throws { try (try? HostFirewall(node: node.string, incarnation: incarnation))?.clear() }
 }
 
-extension WorkloadKey {
-  init?(_ facts: WorkloadFacts) {
-    guard let namespace = try? DNSLabel(facts.namespace), let name = try? DNSLabel(facts.name) else { return nil }
-    self.init(namespace: namespace, name: name)
-  }
-}
-
 extension WorkloadListener {
   /// Its clients speak as the workload.
   var isEgress: Bool { table != nil }

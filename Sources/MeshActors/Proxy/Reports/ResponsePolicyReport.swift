@@ -9,7 +9,7 @@ public struct ResponsePolicyReport: Sendable {
   public let policies: [ResponsePolicy]
   private let findings: [String: [Finding]]
 
-  public init(_ serving: SnapshotPublisher.Serving?) {
+  public init(_ serving: ServedSnapshot?) {
     var seen: Set<String> = []
     let attached: [ResponsePolicy] = (serving?.snapshot.gateways ?? []).flatMap { $0.responses?.policies ?? [] }
     policies = attached.filter { seen.insert($0.name).inserted }.sorted { $0.name < $1.name }

@@ -1,4 +1,5 @@
 import Inspection
+import MeshObjects
 import Problems
 import Trials
 
@@ -97,5 +98,20 @@ public struct CertificateSpan: Hashable, Sendable, Codable {
     self.kind = kind
     self.from = from
     self.to = to
+  }
+}
+
+/// A query for one node's counts of one release.
+public struct ReleaseQuestion: Sendable, Codable {
+  var service: ObjectKey
+  /// `Release.began`
+  var began: UInt64
+  /// The last step that the asker has.
+  var after: UInt64
+
+  package init(service: ObjectKey, began: UInt64, after: UInt64) {
+    self.service = service
+    self.began = began
+    self.after = after
   }
 }

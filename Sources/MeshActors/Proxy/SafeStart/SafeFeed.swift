@@ -12,7 +12,7 @@ struct SafeFeed {
   private var closingFilters: Set<String> = []
   private var closedPlaces: [GatewayLogins.ClosedPlace] = []
   /// All stored objects that fit the budget, while one that logins depend on is left out.
-  private(set) var storedBesideLogins: [StoredObject] = []
+  private(set) var unabridged: [StoredObject] = []
   /// The objects and filters that are left out, by name; nil: this is no safe start, or no longer.
   private(set) var leftOut: [String]?
 
@@ -55,7 +55,7 @@ struct SafeFeed {
     let concernsLogins = suspected.contains {
       LoginAttachments.kinds.contains($0.key.kind) || $0.key.kind == .requestAuthentication
     }
-    storedBesideLogins = concernsLogins ? CompileBudget.fitting(all, domain: "") : []
+    unabridged = concernsLogins ? CompileBudget.fitting(all, domain: "") : []
     closedPlaces = Self.places(needing: suspected, among: all, teams: control.rights.teamNames)
     leftOut = safeStart.filters.sorted() + suspected.map(\.key.description)
     return .everything(served + guards.objects)

@@ -19,7 +19,7 @@ struct ListenerPlan {
 
   init(
     _ snapshot: MeshSnapshot, host: String, secondHost: String? = nil, meshPort: UInt16, forwards: [WorkloadKey: [PortForward]],
-    captures: [WorkloadKey: WorkloadRegistration.Capture] = [:], hostCaptures: [WorkloadKey: HostCaptureSettings] = [:],
+    captures: [WorkloadKey: NetworkCapture] = [:], hostCaptures: [WorkloadKey: HostCaptureSettings] = [:],
     withheld: Set<GatewayPlace> = []
   ) {
     let hosts = NodeHosts(host, second: secondHost).all
@@ -45,6 +45,14 @@ struct ListenerPlan {
     }
   }
 
+  /// - Parameter open: the listeners of the snapshot that is served until now.
+  init(_ state: ProxyState, _ layout: SnapshotPublisher.Layout, _ local: WorkloadNeeds, open: [ListenerStatus]) {
+    self.init(
+      state.snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
+      forwards: local.forwards, captures: local.captures, hostCaptures: local.hostCaptures,
+      withheld: Self.uncertifiedGateways(of: state.snapshot, state.identities, open: open))
+  }
+
   /// The ports that stay closed because their gateway could call nobody yet. An open one keeps its clients.
   static func uncertifiedGateways(of snapshot: MeshSnapshot, _ identities: ProxyIdentities, open: [ListenerStatus]) -> Set<
     GatewayPlace
@@ -57,7 +65,7 @@ struct ListenerPlan {
 
   private mutating func addOutbound(
     _ workload: LocalWorkload, _ snapshot: MeshSnapshot, _ host: String, _ forwards: [WorkloadKey: [PortForward]],
-    _ captures: [WorkloadKey: WorkloadRegistration.Capture], _ hostCaptures: [WorkloadKey: HostCaptureSettings]
+    _ captures: [WorkloadKey: NetworkCapture], _ hostCaptures: [WorkloadKey: HostCaptureSettings]
   ) {
     let facts = snapshot.workloads[workload.workload]
     let key = WorkloadKey(facts)

@@ -8,8 +8,6 @@ extension SnapshotPublisher {
     public var settings: MeshSettings
     public var meshPort: UInt16
     public var options: ProxyOptions
-    public var hostGrants = HostGrants()
-    public var isBorder: Bool = false
     /// Options for a mesh whose own configuration says where requests are logged, and how.
     public var logging: @Sendable (AccessLog, ProxyOptions) -> ProxyOptions
 

@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import JOSE
 import MeshCompiler
 import MeshObjects
@@ -9,7 +10,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Answers from what was compiled last, and from the workers.
+/// Answers from what was compiled last.
 extension SnapshotPublisher {
   /// The access policies of a workload of any node.
   ///
@@ -37,11 +38,6 @@ extension SnapshotPublisher {
   /// The modules of all plug-ins in the configuration that is served.
   public var modules: Set<ModuleSource> { compiler.modules }
 
-  /// The fetched key sets, and those of the trust domains that a rule names.
-  public var allKeySets: [TokenRule.KeySource: JSONWebKeySet] {
-    keySets.sets.merging(trustedDomains?.keySets(for: compiler.tokenRules.map(\.keys)) ?? [:]) { fetched, _ in fetched }
-  }
-
   /// The access policies as they would be with these objects added.
   public func accessPreview(with objects: [StoredObject]) -> AccessPreview { compiler.accessPreview(with: objects) }
 
@@ -49,13 +45,9 @@ extension SnapshotPublisher {
     compiler.accessPreview(with: objects, without: gone)
   }
 
-  public func recordedCalls() async -> CallReport { await runtime.recordedCalls() }
-
-  nonisolated func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
-    await runtime.pastRequests(question)
+  /// The open guards of the served configuration and of the custom resources beside it, and those with an open gap.
+  public nonisolated func openGuards(beside auxiliary: AuxiliaryStore, _ gaps: [GuardGap]) async -> [OpenGuard] {
+    let unjudged = gaps.filter { $0.effect == .open }.map { OpenGuard(RecordKey($0.key), $0.text) }
+    return await (serving?.openGuards ?? []) + OpenGuard.all(in: auxiliary) + unjudged
   }
-  nonisolated func tap(_ question: TapQuestion) async -> TapReport { await runtime.tap(question) }
-
-  /// How dry-run policies would have decided here.
-  nonisolated func dryRunCounts() async -> [DryRunCount] { await runtime.dryRunCounts() }
 }

@@ -14,58 +14,39 @@ import Telemetry
 import Traffic
 
 /// Keeps this node's data plane true to the cluster: compiles what is known into a snapshot and has the workers serve it.
+///
+/// It knows objects, workloads, certificates and listeners. Each feature is a `SnapshotInput` or a `SnapshotSubscriber`.
 public actor SnapshotPublisher {
   public typealias Report = @Sendable (_ unopened: [UnopenedPort], _ open: Set<String>) -> Void
 
   private let cluster: ClusterRuntime
   let runtime: ProxyRuntime
   private let layout: Layout
-  public nonisolated var hostGrants: HostGrants { layout.hostGrants }
-  package private(set) var decoded = DecodedObjects()
-  private nonisolated let guardObjects: GuardObjects = GuardObjects()
-  public nonisolated var guards: GuardSurvey { GuardSurvey(cluster.view, guardObjects, layout.settings, sites.current.sorted) }
+  private var inputs: [any SnapshotInput]
+  private let subscribers: [any SnapshotSubscriber]
+  package private(set) var decoded: DecodedObjects = .init()
   /// The addresses that the compiler was told of.
-  private var allocated = AddressTable()
-  private var workloadFeed: WorkloadFeed
-  private var nodes: NodeDirectory
-  /// Keeps what it compiled last, so that a change costs what it touches.
+  private var allocated: AddressTable = .init()
+  private var endpoints: EndpointFeed
+  private var workloads: WorkloadNeeds = .init()
+  /// The compiler keeps what it compiled last, so that a change costs what it touches.
   private(set) var compiler: SnapshotCompiler
-  private(set) var contexts: WorkloadContexts = WorkloadContexts()
-  private var siteFeed: SiteFeed
-  private var endingsFeed: EndingsFeed = EndingsFeed()
-  /// Set in a process that was replaced, where it takes the place of the cluster's state.
+  private(set) var contexts: WorkloadContexts = .init()
+  /// The state of the node's present process, which takes the place of the cluster's in a process that was replaced.
   private var followed: FollowedState?
-  public nonisolated let replaced: ReplacedProcesses
-  public nonisolated let attachedUnits: AttachedUnits
-  public nonisolated let sites: LocalSites = LocalSites()
-  private(set) var keySets = JWKSCache.Holdings()
-  public nonisolated let keyServers = KeyServers()
-  public nonisolated let movingAddresses = MovingAddresses()
-  package nonisolated let logins: ServedLogins = ServedLogins()
-  public nonisolated let releases: LocalReleases = LocalReleases()
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public var trustedDomains: TrustedDomains? { contexts.trustedDomains }
-  private var outboundPorts: [WorkloadKey: UInt16] = [:]
-  private var outboundPortsVersion: UInt64 = 0
-  private var forwards: [WorkloadKey: [PortForward]] = [:]
-  private var captures: [WorkloadKey: WorkloadRegistration.Capture] = [:]
-  private var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
-  private var users: [WorkloadKey: WorkloadUsers] = [:]
-  /// By the state that is served, which holds from the node's start.
+  /// Whether the served state is hardened. Until one is served, the stricter rules hold.
   public nonisolated var isHardened: Bool { get async { await serving?.isHardened ?? true } }
   public nonisolated var denied: DeniedAct.Report { cluster.denied }
-  public nonisolated let hostCapture: HostCapture
   /// The last state of an earlier run, served until the cluster's current state is known.
   private var remembered: ControlState?
   /// Does not wait for this actor: status and readiness have to answer while the compiler is stuck.
-  public nonisolated var serving: Serving? { get async { published.withLock { $0 } } }
-  private nonisolated let published = Mutex<Serving?>(nil)
-  private var served: Serving? { didSet { published.withLock { [served] in $0 = served } } }
+  public nonisolated var serving: ServedSnapshot? { get async { published.withLock { $0 } } }
+  private nonisolated let published = Mutex<ServedSnapshot?>(nil)
+  private var served: ServedSnapshot? { didSet { published.withLock { [served] in $0 = served } } }
   public nonisolated let crashWatch: CrashWatch?
   private var safeFeed: SafeFeed
-  private var trialFeed: TrialFeed
-  public private(set) var confinedFeed: ConfinedFeed
-  nonisolated let confinement: Mutex<HostConfinement> = Mutex(HostConfinement())
   /// Yields after each new `serving`, for one reader.
   public nonisolated let publications = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The registry that `serving` was compiled from.
@@ -88,26 +69,21 @@ public actor SnapshotPublisher {
   private var pace = PublicationDebounce()
   private var roundWaiters: [CheckedContinuation<Void, Never>] = []
 
-  public init(
-    cluster: ClusterRuntime, runtime: ProxyRuntime, layout: Layout, remembered: ControlState?, hostCapture: HostCapture,
-    replaced: ReplacedProcesses, attachedUnits: AttachedUnits, clock: WallClock, crashWatch: CrashWatch? = nil,
-    report: @escaping Report = { _, _ in }
+  package init(
+    cluster: ClusterRuntime, runtime: ProxyRuntime, layout: Layout, remembered: ControlState?, inputs: [any SnapshotInput],
+    subscribers: [any SnapshotSubscriber], crashWatch: CrashWatch?, report: @escaping Report
   ) {
-    (self.replaced, self.attachedUnits) = (replaced, attachedUnits)
-    self.crashWatch = crashWatch
-    safeFeed = SafeFeed(crashWatch?.safeStart)
-    trialFeed = TrialFeed(cluster.local)
-    confinedFeed = ConfinedFeed(layout.hostGrants)
-    self.report = report
-    self.hostCapture = hostCapture
     self.cluster = cluster
     self.runtime = runtime
     self.layout = layout
-    compiler = SnapshotCompiler(settings: layout.settings, id: 1)
-    workloadFeed = WorkloadFeed(local: cluster.local.name, translation: (cluster.local.address.host, cluster.local.listenHost))
-    nodes = NodeDirectory(cluster.local)
-    siteFeed = SiteFeed(local: cluster.local.name, clock: clock)
     self.remembered = remembered
+    self.inputs = inputs
+    self.subscribers = subscribers
+    self.crashWatch = crashWatch
+    self.report = report
+    safeFeed = SafeFeed(crashWatch?.safeStart)
+    compiler = SnapshotCompiler(settings: layout.settings, id: 1)
+    endpoints = EndpointFeed(cluster.local)
   }
 
   // MARK: Serving
@@ -162,23 +138,9 @@ public actor SnapshotPublisher {
     await refresh()
   }
 
-  /// Takes the key sets of tokens, unless newer came first.
-  public func use(_ keySets: JWKSCache.Holdings) async {
-    guard keySets.version > self.keySets.version else { return }
-    self.keySets = keySets
-    await refresh()
-  }
-
   /// Takes the ports of local workloads, unless newer ones came first.
-  public func use(_ local: LocalWorkloads.Needs) async {
-    if local.version >= outboundPortsVersion {
-      outboundPortsVersion = local.version
-      outboundPorts = local.outboundPorts
-      forwards = local.forwards
-      captures = local.captures
-      hostCaptures = local.hostCaptures
-      users = local.users
-    }
+  public func use(_ local: WorkloadNeeds) async {
+    if local.version >= workloads.version { workloads = local }
     await refresh()
   }
 
@@ -237,7 +199,7 @@ public actor SnapshotPublisher {
 
   /// Lets the open connections of a workload run out once its registration has ended, and its ports stay open.
   public func detach(_ key: WorkloadKey) async {
-    endingsFeed.detach("\(key)@\(cluster.local.name)")
+    endpoints.endings.detach("\(key)@\(cluster.local.name)")
     await refresh()
   }
 
@@ -245,7 +207,7 @@ public actor SnapshotPublisher {
   public func follow(_ present: FollowedState, trusting trust: TrustBundle?) async {
     (followed, isDraining) = (present, true)
     if let trust, trust != contexts.holdings?.trust { contexts.holdings?.trust = trust }
-    endingsFeed.adopt(present.endings)
+    endpoints.endings.adopt(present.endings)
     await publish()
   }
 
@@ -267,108 +229,59 @@ public actor SnapshotPublisher {
   private static let reopeningInterval: Duration = .seconds(2)
 
   private func publish() async {
-    // Registrations may change them while the workers are awaited.
-    let hostCaptures = hostCaptures
     let view = cluster.view
     let control = controlToServe(view)
     let crashWatch = followed == nil ? crashWatch : nil
-    trialFeed.follow(control, at: EventLoop.monotonicNow())
-    crashWatch?.roundBegan(with: control, isTrial: trialFeed.served != nil)
-    let domains: WorkloadDomains = WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain)
-    compiler.use(trustDomain: domains.current, aliases: domains.others)
-    compiler.use(site: SiteName.of(cluster.local.cluster, in: control))
-    if siteFeed.follow(control) { contexts.sites = siteFeed.bundles }
-    feed(control, (followed?.control ?? view.control).rights)
-    HostRoots.inForce = confinedFeed.rules.roots
-    confinement.withLock { [rules = confinedFeed.rules] in $0 = rules }
-    feed(view)
-    for key in followed?.workloads.map(registeredKeys.subtracting) ?? [] { compiler.removeWorkload(key) }
-    endingsFeed.follow(registered: followed.map { $0.workloads ?? registeredKeys } ?? registeredKeys)
-    compiler.use(names: runtime.addresses(ofNamesSeenFrom: IPAddress(layout.settings.localAddress)))
-    compiler.use(keyLocations: keyServers.locations)
-    let (compiled, findings) = compiler.compile(revision: control.revision.number, registryVersion: view.registryVersion)
-    let displaced = compiler.displacedPorts.map { UnopenedPort($0) }
-    let snapshot = safeFeed.restricting(compiled)
-    logins.use(compiler.allLogins, snapshot, control)
-    contexts.use(snapshot.settings.workloadTLS, ownDomain: domains.current)
-    let known: SiteSnapshot = siteSnapshot(domains)
-    let identities: ProxyIdentities = contexts.identities(snapshot, foreign: sites.foreignDomains(contexts.foreign, known))
-    let certificates = contexts.holdings
-    let plan = ListenerPlan(
-      snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
-      forwards: forwards, captures: captures, hostCaptures: hostCaptures,
-      withheld: ListenerPlan.uncertifiedGateways(of: snapshot, identities, open: served?.listeners ?? []))
-    movingAddresses.expect(compiler.movingAddresses)
-    var state = ProxyState(
-      snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities,
-      keySets: allKeySets, options: layout.options(for: snapshot.settings),
-      challenges: CertificateRecords.gatewayChallenges(in: control),
-      transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
-      confinement: confinedFeed.rules, portUsers: confinedFeed.rules.isHardened ? portUsers : nil)
-    state.endings = endingsFeed.endings
-    state.filterMemoryShares = compiler.quotaFactors.mapValues { $0 * FilterMemory.teamBytes }
-    let result = await runtime.publish(state)
+    var round = SnapshotRound(
+      control: control, rights: (followed?.control ?? view.control).rights,
+      domains: WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain), workloads: workloads, contexts: contexts)
+    for index in inputs.indices { inputs[index].begin(&round) }
+    crashWatch?.roundBegan(round)
+
+    var state = compile(&round, view)
+    let plan = ListenerPlan(state, layout, workloads, open: served?.listeners ?? [])
+    round.opensListeners = !isDraining && !isHolding
+    if round.opensListeners { state.listeners = plan.listeners }
+    let listeners = await runtime.publish(state).listeners + (isDraining ? [] : plan.refused)
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
       Task { await self?.refresh() }
     }
-    let listeners = result.listeners + (isDraining ? [] : plan.refused)
-    // Rules lead only to listeners that are open.
-    let stopped = result.listeners.isEmpty ? [] : stoppedUnits(besides: hostCaptures, snapshot, listeners)
-    if !result.listeners.isEmpty {
-      await hostCapture.apply(hostCaptures, snapshot, listeners, closing: stopped.compactMap(\.closed))
+
+    var next = ServedSnapshot(state, round, compiler, listeners)
+    next.followed = FollowedState(control, secrets: secrets, endings: state.endings, workloads: registeredKeys)
+    for subscriber in subscribers { await subscriber.willAnnounce(&next, round, compiler) }
+    if next.unopened != served?.unopened ?? [] {
+      report(next.unopened, Set(listeners.filter { $0.error == nil }.map(\.listener.name)))
     }
-    let failed = listeners.compactMap { UnopenedPort($0, snapshot) }
-    let unopened = failed + displaced
-    if unopened != served?.unopened ?? [] {
-      report(unopened, Set(listeners.filter { $0.error == nil }.map(\.listener.name)))
-    }
-    if !failed.isEmpty || endingsFeed.awaitsDeadNode { refreshLater() }
-    movingAddresses.use(compiler.movingAddresses, servedBy: listeners, of: snapshot)
-    served = Serving(
-      snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings + confinedFeed.findings,
-      notEnforced: decoded.notEnforced, openGuards: decoded.openGuards, unopened: unopened,
-      capturedPorts: hostCaptures.values.flatMap(\.inboundPorts), isHardened: confinedFeed.rules.isHardened,
-      trial: trialFeed.served, stoppedUnits: stopped.map(\.unit),
-      floatingHolders: endingsFeed.floating.byAddress.mapValues { $0[0].node.string },
-      followed: FollowedState(control, secrets: secrets, endings: state.endings, workloads: registeredKeys),
-      certificates: certificates)
+    if listeners.contains(where: { $0.error != nil }) || endpoints.endings.awaitsDeadNode { refreshLater() }
+    served = next
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
-    keyServers.use(compiler.keyServers)
-    sites.use(known)
+    for subscriber in subscribers { subscriber.didAnnounce(round, compiler) }
     publications.continuation.yield()
-    if followed == nil { await cluster.report(revisionServed: snapshot.revision) }
+    if followed == nil { await cluster.report(revisionServed: state.snapshot.revision) }
     markServed(view.registry)
   }
 
+  private func compile(_ round: inout SnapshotRound, _ view: ClusterView) -> ProxyState {
+    feedObjects(&round)
+    feed(view)
+    for key in followed?.workloads.map(registeredKeys.subtracting) ?? [] { compiler.removeWorkload(key) }
+    endpoints.endings.follow(registered: followed?.workloads ?? registeredKeys)
+    compiler.use(names: runtime.addresses(ofNamesSeenFrom: IPAddress(layout.settings.localAddress)))
+    let (compiled, findings) = compiler.compile(revision: round.control.revision.number, registryVersion: view.registryVersion)
+    let snapshot = safeFeed.restricting(compiled)
+    round.findings = findings + round.findings
+    round.contexts.use(snapshot.settings.workloadTLS, ownDomain: round.domains.current)
+    contexts = round.contexts
+    var state = ProxyState(
+      snapshot: snapshot, identities: contexts.identities(snapshot), options: layout.options(for: snapshot.settings))
+    endpoints.complete(&state, &round)
+    for input in inputs { input.complete(&state, round, compiler) }
+    return state
+  }
+
   private var secrets: SecretSeal { followed?.secrets ?? cluster.secrets }
-  private var registeredKeys: Set<String> { Set(outboundPorts.keys.map { "\($0)@\(cluster.local.name)" }) }
-
-  private func stoppedUnits(
-    besides captures: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus]
-  ) -> [(unit: StoppedUnit, closed: ClosedPorts?)] {
-    let (node, detached) = (cluster.local.name, endingsFeed.endings.detached)
-    // Exactly those that get rules: a registration comes before its row, and goes after it.
-    let served = (captures.isEmpty ? [] : snapshot.localWorkloads).filter { $0.outboundPort != nil }
-    let running = served.map { snapshot.workloads[$0.workload] }.compactMap { facts in
-      WorkloadKey(facts).flatMap { captures[$0] }.map { (facts: facts, settings: $0) }
-    }
-    return attachedUnits.stopped(besides: running) { detached.contains($0.workload(on: node).key) }.map { record in
-      let taken =
-        running.flatMap(\.settings.inboundPorts) + listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
-      let ports = record.ports.filter { !taken.contains($0) }
-      let closed = ports.filter { record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: $0) }
-      let exclusions = closed.isEmpty ? nil : try? Exclusions(outbound: [], inbound: record.excluded)
-      return (StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed), exclusions.map { ClosedPorts(closed, $0) })
-    }
-  }
-
-  private var portUsers: PortUsers {
-    var workloads: [String: PortUsers.Workload] = [:]
-    for (key, own) in users {
-      workloads["\(key)@\(cluster.local.name)"] = PortUsers.Workload(users: own.ofPorts, isCaptured: hostCaptures[key] != nil)
-    }
-    return PortUsers(workloads, denied: denied)
-  }
+  private var registeredKeys: Set<String> { Set(workloads.outboundPorts.keys.map { "\($0)@\(cluster.local.name)" }) }
 
   private func markServed(_ registry: Registry) {
     servedRegistry = registry
@@ -390,19 +303,21 @@ public actor SnapshotPublisher {
   }
 
   /// Gives the compiler the objects that have changed.
-  private func feed(_ control: ControlState, _ rights: Rights) {
+  private func feedObjects(_ round: inout SnapshotRound) {
+    let control = round.control
+    compiler.use(trustDomain: round.domains.current, aliases: round.domains.others)
     compiler.use(isolatesTenants: control.settings.isolatesTenants ?? layout.settings.isolatesTenants)
     compiler.use(teams: control.rights.teamNames)
-    compiler.use(releases: releases.splits(in: control))
     if control.addresses != allocated {
       let changes = control.addresses.changes(since: allocated)
       allocated = control.addresses
       compiler.use(allocated: changes.allocated.mapValues { "\($0)" }, freed: changes.freed)
     }
-    let stored = safeFeed.change(to: control, &decoded, secrets: secrets)
-    if case .everything = stored { compiler.use(stored: safeFeed.storedBesideLogins) }
-    guardObjects.take(stored, at: control.revision)
-    switch confinedFeed.confine(trialFeed.overlay(stored, on: decoded), under: rights) {
+    round.objects = safeFeed.change(to: control, &decoded, secrets: secrets)
+    round.stored = decoded
+    if case .everything = round.objects { compiler.use(stored: safeFeed.unabridged) }
+    for index in inputs.indices { inputs[index].prepare(&round, &compiler) }
+    switch round.objects {
     case .everything(let objects): compiler.replace(objects: objects)
     case .some(let gone, let put):
       for key in gone { compiler.remove(key) }
@@ -412,29 +327,10 @@ public actor SnapshotPublisher {
 
   /// Gives the compiler the workloads that have changed; false when there are none.
   @discardableResult private func feed(_ view: ClusterView) -> Bool {
-    nodes.update(view)
-    if followed == nil { endingsFeed.followAddresses(view) }
-    let surroundings = WorkloadFeed.Surroundings(
-      live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts, floating: endingsFeed.floating.byHolder,
-      outboundPorts: outboundPorts, uncertified: contexts.holdings?.uncertified ?? [])
-    let hasOtherSites: Bool = siteFeed.follow(view, controlToServe(view))
-    if hasOtherSites { compiler.use(imports: siteFeed.imports) }
-    let change = workloadFeed.change(to: view.registry, in: surroundings)
-    let hasOtherEndings = followed == nil && endingsFeed.take(change, view, at: EventLoop.monotonicNow())
-    switch change {
-    case .everything(let records): compiler.replace(workloads: records)
-    case .some(let gone, let put):
-      if gone.isEmpty, put.isEmpty { return hasOtherSites || hasOtherEndings }
-      for key in gone { compiler.removeWorkload(key) }
-      for record in put { compiler.put(record) }
-    }
-    return true
-  }
-
-  private func siteSnapshot(_ domains: WorkloadDomains) -> SiteSnapshot {
-    var known: SiteSnapshot = siteFeed.current
-    known.trustDomain = domains.current
-    if layout.isBorder { (known.exports, known.takenDomains) = (compiler.exportsInTurn, contexts.takenDomains) }
-    return known
+    let control = controlToServe(view)
+    var isDue = false
+    for index in inputs.indices where inputs[index].follow(view, control, &compiler) { isDue = true }
+    let uncertified = contexts.holdings?.uncertified ?? []
+    return endpoints.follow(view, workloads, uncertified: uncertified, isReplaced: followed != nil, &compiler) || isDue
   }
 }

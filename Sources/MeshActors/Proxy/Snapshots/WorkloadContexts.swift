@@ -34,10 +34,10 @@ struct WorkloadContexts {
     update()
   }
 
-  func identities(_ snapshot: MeshSnapshot, foreign: ForeignDomains?) -> ProxyIdentities {
+  func identities(_ snapshot: MeshSnapshot) -> ProxyIdentities {
     var workloads: [String: ProxyIdentities.Workload] = [:]
     for local in snapshot.localWorkloads { workloads[snapshot.workloads[local.workload].key] = contexts[local.identity.path] }
-    return ProxyIdentities(workloads, nodes: holdings?.trust.nodes, foreign: foreign)
+    return ProxyIdentities(workloads, nodes: holdings?.trust.nodes)
   }
 
   private mutating func update() {

@@ -11,7 +11,7 @@ public struct BorrowedKeySets: Codable, Sendable {
 
   /// This node's own, to lend.
   public init(_ names: [String], of snapshots: SnapshotPublisher) async {
-    for (source, set) in await snapshots.allKeySets {
+    for (source, set) in await snapshots.serving?.keySets ?? [:] {
       if let name = source.name, names.contains(name) { documents[name] = String(decoding: set.bundle, as: UTF8.self) }
     }
   }
@@ -26,7 +26,7 @@ public struct BorrowedKeySets: Codable, Sendable {
 
   /// The node's own keys, and these.
   public func keys(for rules: [TokenRule], besides snapshots: SnapshotPublisher) async -> TokenKeys {
-    var sets = await snapshots.allKeySets
+    var sets = await snapshots.serving?.keySets ?? [:]
     for source in rules.map(\.keys) {
       guard let text = source.name.flatMap({ documents[$0] }) else { continue }
       sets[source] = try? JSONWebKeySet(parsing: Array(text.utf8), allowsSecrets: false)

@@ -20,6 +20,7 @@ public struct JWKSCache: Sendable {
 
   private let documents: DocumentFetcher<JSONWebKeySet>
   private let reach: ObjectReach
+  private let servers: KeyServers?
 
   /// - Parameters:
   ///   - mesh: fetches from services of the mesh, and `client` from all other hosts.
@@ -33,6 +34,7 @@ public struct JWKSCache: Sendable {
     changed: @escaping @Sendable (Holdings) async -> Void
   ) {
     self.reach = reach
+    servers = mesh?.servers
     documents = DocumentFetcher(
       Self.kind, files: DocumentFiles(in: directory, bytesMax: JSONWebKeySet.limits.bytes), seed: seed,
       fetch: { url, source, limit throws(HTTPClientError) in
@@ -91,12 +93,12 @@ public struct JWKSCache: Sendable {
     // Callers overtake each other, and one with an older revision must not have the last word.
     while let serving = await snapshots.serving, serving.snapshot.revision != followed {
       followed = serving.snapshot.revision
-      await want(serving.tokenRules, servers: snapshots.keyServers.all, revision: followed)
+      await want(serving.tokenRules, servers: servers?.all ?? [:], revision: followed)
     }
   }
 
   /// Returns when each new key set has been fetched and handed on, or has failed once. False where there are no key sets.
-  func settle() async -> Bool { await documents.settle { [reach] in reach.isTeam($0.namespace) } }
+  package func settle() async -> Bool { await documents.settle { [reach] in reach.isTeam($0.namespace) } }
 
   /// Asks for a key set early that did not have the key of some token. Anybody can send such a token, so this is done once a minute.
   public func refreshNow(_ source: TokenRule.KeySource) async {

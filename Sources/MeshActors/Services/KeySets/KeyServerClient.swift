@@ -7,9 +7,11 @@ import SnapshotModel
 /// Fetches the documents of issuers that are services of the mesh: by mutual TLS, and under the service's policies.
 public struct KeyServerClient: Sendable {
   private let snapshots: SnapshotPublisher
+  let servers: KeyServers
   private let proxy: ProxyRuntime
 
-  public init(snapshots: SnapshotPublisher, proxy: ProxyRuntime) {
+  public init(snapshots: SnapshotPublisher, servers: KeyServers, proxy: ProxyRuntime) {
+    self.servers = servers
     self.snapshots = snapshots
     self.proxy = proxy
   }
@@ -20,7 +22,6 @@ public struct KeyServerClient: Sendable {
   func document(
     at url: HTTPURL, of source: TokenRule.KeySource, _ addresses: AddressRule, within limit: Duration
   ) async throws(HTTPClientError) -> [UInt8]? {
-    let servers = snapshots.keyServers
     guard let first = servers.all[source]?.first else { return nil }
     if !first.url.hasOrigin(of: url), servers.note(url, of: source) { await snapshots.refresh() }
     guard let server = servers.all[source]?.first(where: { $0.url.hasOrigin(of: url) }) else { return nil }

@@ -26,14 +26,17 @@ public distributed actor LoginActor: MeshActor {
   public static let targets: [MeshTarget] = ActorTargets.logins
 
   private let sessions: any LoginSessions
+  private let served: ServedLogins
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
   private var catalog: SecretCatalog?
 
   package init(
-    sessions: any LoginSessions, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem
+    sessions: any LoginSessions, served: ServedLogins, cluster: ClusterRuntime, snapshots: SnapshotPublisher,
+    actorSystem: SocketActorSystem
   ) {
     self.sessions = sessions
+    self.served = served
     self.cluster = cluster
     self.snapshots = snapshots
     self.actorSystem = actorSystem
@@ -72,7 +75,7 @@ public distributed actor LoginActor: MeshActor {
   private var callingWorker: NodeName? { RemoteCall.peer.flatMap { cluster.peerClass(of: $0).speaksForTheLog ? nil : $0.node } }
 
   private func permitted(_ policy: String) async throws(MeshError) -> Login {
-    guard let login = snapshots.logins.state.all.first(where: { $0.policy == policy && $0.oidc != nil }) else {
+    guard let login = served.state.all.first(where: { $0.policy == policy && $0.oidc != nil }) else {
       throw MeshError(.notFound, "\(cluster.local.name) serves no such login")
     }
     guard let node = callingWorker else { return login }

@@ -1,9 +1,11 @@
 import Consensus
+import MeshCompiler
+import Proxy
 import SnapshotModel
 import Synchronization
 
 /// Hands the logins of the served configuration from the publisher to the `LoginController`.
-package final class ServedLogins: Sendable {
+package final class ServedLogins: SnapshotInput {
   package struct State: Equatable {
     /// Of the whole mesh.
     package var all: [Login] = []
@@ -20,11 +22,14 @@ package final class ServedLogins: Sendable {
 
   package var state: State { stored.withLock { $0 } }
 
-  func use(_ all: [Login], _ snapshot: MeshSnapshot, _ control: ControlState) {
+  package init() {}
+
+  package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+    let all = compiler.allLogins
     let local =
       all.isEmpty
-      ? [] : snapshot.gateways.compactMap(\.access.logins).flatMap { logins in logins.used.map { logins.all[$0].policy } }
-    use(all, local: Set(local), control)
+      ? [] : state.snapshot.gateways.compactMap(\.access.logins).flatMap { logins in logins.used.map { logins.all[$0].policy } }
+    use(all, local: Set(local), round.control)
   }
 
   func use(_ all: [Login], local: Set<String>, _ control: ControlState) {

@@ -1,5 +1,6 @@
 import Border
 import Glibc
+import MeshCompiler
 import Networking
 import Primitives
 import Proxy
@@ -42,14 +43,19 @@ public struct SiteSnapshot: Sendable {
 }
 
 /// Where the publisher of snapshots, the proxy's workers and the `SiteController` meet, without waiting for each other.
-public final class LocalSites: SiteCrossing {
+public final class LocalSites: SiteCrossing, SnapshotSubscriber {
   package let changes: Wakeup = Wakeup()
   package let runtime: Mutex<BorderRuntime?> = Mutex(nil)
+  /// The sites of the newest snapshot, which become `current` when the workers serve it.
+  let compiled: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
   private let stored: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
 
   public var current: SiteSnapshot { stored.withLock { $0 } }
 
-  func use(_ siteSnapshot: SiteSnapshot) {
+  package init() {}
+
+  package func didAnnounce(_ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+    let siteSnapshot = compiled.withLock { $0 }
     stored.withLock { $0 = siteSnapshot }
     if !siteSnapshot.sites.isEmpty || runtime.withLock({ $0 != nil }) { changes.signal() }
   }

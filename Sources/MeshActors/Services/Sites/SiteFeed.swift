@@ -1,14 +1,20 @@
 import Cluster
 import Consensus
 import Membership
+import MeshCompiler
 import Networking
 import Primitives
+import Proxy
 import Sites
 import SnapshotModel
+import Synchronization
 
 /// Turns the log's records and the borders' rows into this node's snapshot of other sites.
-struct SiteFeed {
-  private(set) var current: SiteSnapshot = SiteSnapshot()
+package struct SiteFeed: SnapshotInput {
+  private let sites: LocalSites
+  private let cluster: DNSLabel
+  private let isBorder: Bool
+  private var current: SiteSnapshot = SiteSnapshot()
   private let local: NodeName
   private let clock: WallClock
   private var siteBundles: SiteBundles = SiteBundles()
@@ -17,25 +23,25 @@ struct SiteFeed {
   private var stale: Set<String> = []
   private var mark: UInt64?
 
-  init(local: NodeName, clock: WallClock) { (self.local, self.clock) = (local, clock) }
+  package init(_ local: ClusterLocal, isBorder: Bool, clock: WallClock, for sites: LocalSites) {
+    self.local = local.name
+    cluster = local.cluster
+    self.isBorder = isBorder
+    self.clock = clock
+    self.sites = sites
+  }
 
-  var bundles: [String: TrustBundle] { siteBundles.bundles }
-  var imports: [ImportedService] { current.sorted.flatMap(\.imports) }
-
-  /// False where the records are the same as before.
-  mutating func follow(_ control: ControlState) -> Bool {
+  package mutating func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
+    compiler.use(site: SiteName.of(cluster, in: round.control))
     let old: [DNSLabel: SiteRecord] = current.ledger.records
-    guard current.ledger.update(control) else { return false }
+    guard current.ledger.update(round.control) else { return }
     siteBundles.update(current.ledger)
     stale.formUnion(
       Set(old.keys).union(current.ledger.records.keys).filter { old[$0] != current.ledger.records[$0] }.map(\.string))
-    return true
+    round.contexts.sites = siteBundles.bundles
   }
 
-  /// False where the snapshot is the same as before.
-  ///
-  /// - Parameter control: the state that is served.
-  mutating func follow(_ view: ClusterView, _ control: ControlState) -> Bool {
+  package mutating func follow(_ view: ClusterView, _ control: ControlState, _ compiler: inout SnapshotCompiler) -> Bool {
     read(view.registry)
     if rows.isEmpty, stale.isEmpty { return false }
     var borders: [NodeName: SiteSnapshot.Border] = [:]
@@ -55,7 +61,19 @@ struct SiteFeed {
       current.sites[name] = site
     }
     stale = []
+    if hasChanged { compiler.use(imports: current.sorted.flatMap(\.imports)) }
     return hasChanged
+  }
+
+  package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+    var known = current
+    known.trustDomain = round.domains.current
+    if isBorder {
+      known.exports = compiler.exportsInTurn
+      known.takenDomains = round.contexts.takenDomains
+    }
+    state.identities.foreign = sites.foreignDomains(round.contexts.foreign, known)
+    sites.compiled.withLock { $0 = known }
   }
 
   /// Each node has an order of its own, which spreads the nodes over the borders.

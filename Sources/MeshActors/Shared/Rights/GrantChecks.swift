@@ -30,7 +30,7 @@ extension ClusterRuntime {
 
   /// Refuses an act of this node itself. The audit log names the local user who asked for it.
   @discardableResult public nonisolated func localRefusal(_ denial: DeniedAct) -> MeshError {
-    guard let asker = RemoteDecision.asker, let uid = asker.uid else { return refusal(denial) }
+    guard let asker = Asker.current, let uid = asker.uid else { return refusal(denial) }
     let audited = DeniedAct(.user(uid: uid), mayNot: denial.act, needs: denial.right, process: asker.process)
     return MeshError(refusal(audited).code, denial.description)
   }

@@ -14,7 +14,7 @@ public struct ProxyState: Sendable {
   /// The JWKS that were fetched for the snapshot's token rules.
   public var keySets: [TokenRule.KeySource: JSONWebKeySet]
   public var options: ProxyOptions
-  var challenges: [GatewayChallenge]
+  public var challenges: [GatewayChallenge]
   /// `namespace/name` of the workloads in the host's network that can be called from their clients' addresses.
   public var transparentWorkloads: Set<String>
   public var confinement: HostConfinement

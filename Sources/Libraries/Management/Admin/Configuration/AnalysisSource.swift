@@ -19,9 +19,9 @@ struct AnalysisSource {
     // Analyzers find the conflicts among Istio's Gateways by themselves.
     let here: [Finding] = await node.snapshots.serving?.unservedListeners ?? []
     let anywhere: [Finding] = await ConfigurationReader(node: node).gatewayStatus()?.displacements ?? []
-    let closed = await node.snapshots.confinedFeed.findings + (here + anywhere).removingRepeats()
+    let closed = node.features.confinement.feed.findings + (here + anywhere).removingRepeats()
     // Only the node has the Secrets that decide whether a login can work.
-    let guards: GuardSurvey = node.snapshots.guards
+    let guards: GuardSurvey = node.features.guards
     let told: [Finding] = guards.gaps.map(\.finding)
     let served: [Finding] = await node.snapshots.serving?.findings ?? []
     let logins: [Finding] = served.filter { $0.code == Finding.Code.login && !told.contains($0) }

@@ -73,7 +73,7 @@ struct ConfigurationReader {
       guardsWithGaps: guardsWithGaps)
   }
 
-  private var guardsWithGaps: Set<ObjectKey> { Set(node.snapshots.guards.gaps.map(\.key)) }
+  private var guardsWithGaps: Set<ObjectKey> { Set(node.features.guards.gaps.map(\.key)) }
 
   /// The status of Gateway API objects; nil where there are none.
   func gatewayStatus() async -> GatewayAPI.Status? {
@@ -89,7 +89,7 @@ struct ConfigurationReader {
       GatewayAPI.Status(
         objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: node.settings.domain,
         address: node.settings.address, secondAddress: node.settings.secondAddress,
-        fleet: node.cluster.view.fleet(seenFrom: node.name, snapshot, node.snapshots.movingAddresses),
+        fleet: node.cluster.view.fleet(seenFrom: node.name, snapshot, node.features.movingAddresses),
         teams: control.rights.teamNames,
         after: times, at: node.clock.seconds)
     }

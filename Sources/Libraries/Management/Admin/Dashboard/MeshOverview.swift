@@ -38,6 +38,7 @@ actor OverviewCache {
   private let cluster: ClusterRuntime
   private let proxy: ProxyRuntime
   private let snapshots: SnapshotPublisher
+  private let features: ServedFeatures
   private let clock: WallClock
   private var guards: (revisions: SIMD3<UInt64>, open: [OpenGuard]) = (.zero, [])
   private var gateways: (of: Known, closed: [ClosedGateway])?
@@ -46,8 +47,9 @@ actor OverviewCache {
 
   init(
     _ collection: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher,
-    clock: WallClock
+    features: ServedFeatures, clock: WallClock
   ) {
+    self.features = features
     (self.collection, self.cluster, self.proxy, self.snapshots, self.clock) = (collection, cluster, proxy, snapshots, clock)
   }
 
@@ -75,12 +77,12 @@ actor OverviewCache {
     let snapshot: MeshSnapshot? = await snapshots.serving?.snapshot
     let revisions = SIMD3(snapshot?.revision ?? 0, snapshot?.registryVersion ?? 0, auxiliary.revision.number)
     if revisions != guards.revisions {
-      guards = (revisions, await snapshots.openGuards(beside: auxiliary, snapshots.guards.gaps))
+      guards = (revisions, await snapshots.openGuards(beside: auxiliary, features.guards.gaps))
     }
   }
 
   private func closedGateways(_ state: Known, _ view: ClusterView) -> [MeshHealth.Facts.ClosedGateway] {
-    if gateways?.of != state { gateways = (state, snapshots.guards.closedGateways(in: view)) }
+    if gateways?.of != state { gateways = (state, features.guards.closedGateways(in: view)) }
     return (gateways?.closed ?? []).map {
       MeshHealth.Facts.ClosedGateway(object: "\($0.object)", reason: $0.reason, remedy: $0.remedy, deadNodes: $0.deadNodes)
     }

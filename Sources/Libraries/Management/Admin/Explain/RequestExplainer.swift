@@ -67,7 +67,7 @@ struct RequestExplainer {
   func addState(of listener: GatewayListener, to answer: inout ExplainAnswer) async {
     if listener.isAtMovingAddress {
       answer.movingAddress =
-        node.snapshots.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
+        node.features.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
     }
     for conflict in await node.gatewayConflicts(at: listener.port) where !answer.notes.contains(conflict) {
       answer.notes.append(conflict)
@@ -130,7 +130,7 @@ struct RequestExplainer {
       let call = delivered.call(from: caller, to: receiver.address, port: receiver.port)
       if let (workload, node) = receiver.workload {
         let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: receiver.service)
-        let lacking = borrowed.lacking(for: access.tokens, self.node.snapshots.keyServers)
+        let lacking = borrowed.lacking(for: access.tokens, self.node.features.keyServers)
         if !lacking.isEmpty, lenders.insert(node).inserted,
           let keys = try? await NodeInspection(node: self.node).keySets(lacking, on: NodeName(node))
         {

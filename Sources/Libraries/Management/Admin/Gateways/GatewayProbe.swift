@@ -109,7 +109,7 @@ struct GatewayProbe {
   /// Nil where this node cannot be the listener's client.
   private func ask(_ listener: GatewayListener, for url: HTTPURL) async throws(Failure) -> HTTPClient.Response? {
     if listener.isAtMovingAddress {
-      let holding = node.snapshots.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }
+      let holding = node.features.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }
       if let holding, holding.holder == nil || holding.problem != nil { throw Failure(.address, holding.text) }
       guard holding?.holder == node.name.string else { return nil }
     }

@@ -16,7 +16,7 @@ struct NodeFindings {
     findings += ReadableKeyFindings.all(in: node.cluster.view.control)
     findings += await UserFindings(node: node).all()
     findings += await ObjectFindings(node: node).all()
-    findings += node.snapshots.guards.pathEvasions.filter(\.evasion.isClosedByNormalization).map { key, evasion in
+    findings += node.features.guards.pathEvasions.filter(\.evasion.isClosedByNormalization).map { key, evasion in
       HardeningFinding(.remains, subject: key.description, reason: evasion.reason, remedy: evasion.remedy)
     }
     let isHardened = node.cluster.view.control.rights.isHardened

@@ -13,7 +13,7 @@ struct ObjectFindings {
   private typealias Use = (object: ObjectKey, use: HostUse)
 
   func all() async -> [HardeningFinding] {
-    let feed = await node.snapshots.confinedFeed
+    let feed = node.features.confinement.feed
     var rules = feed.rules
     rules.isHardened = true
     var findings = Self.general(rules.grants)

@@ -45,7 +45,7 @@ struct TeamNamespaces {
 
   /// The uses of the hosts that are allowed now, and would not be to a team.
   private func hostUses(in teams: Set<String>) async -> [Finding] {
-    let feed = await node.snapshots.confinedFeed
+    let feed = node.features.confinement.feed
     var confining = feed.rules
     confining.teams.formUnion(teams)
     return feed.objects.sorted { $0.key < $1.key }.compactMap { key, stored in

@@ -63,7 +63,7 @@ struct NodeMembership {
 
   /// Moving addresses need no quorum, so a node hands over its own also when the drain cannot be stored.
   private func store(isDraining: Bool, of name: NodeName) async throws {
-    let addresses = node.snapshots.movingAddresses
+    let addresses = node.features.movingAddresses
     do { try await log.commit(.setPosture(name, isDraining ? .draining : .active)) } catch {
       guard name == node.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
       addresses.drainsWithoutQuorum = isDraining

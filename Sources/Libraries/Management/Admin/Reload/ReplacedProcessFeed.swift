@@ -16,7 +16,7 @@ struct ReplacedProcessFeed {
   /// After a crash, workloads register again within a second, and nobody knows how many to expect.
   private static let registrationTime: Duration = .seconds(5)
 
-  private var replaced: ReplacedProcesses { node.snapshots.replaced }
+  private var replaced: ReplacedProcesses { node.features.replaced }
 
   var processes: [ReplacedProcessInfo] {
     let now = EventLoop.monotonicNow()

@@ -53,7 +53,7 @@ extension AdminHandler {
     AdminHandler(AdminAPI.pastRequest) { try await RequestSearch(node: $0.node).pastRequest($0.query) },
     AdminHandler(AdminAPI.latestRequests) { try await RequestSearch(node: $0.node).latestRequests($0.query) },
     AdminHandler(streaming: AdminAPI.tap) { try RequestTap(node: $0.node).tap($0.query, on: $0.exchange) },
-    AdminHandler(AdminAPI.liftObstacles) { $0.node.snapshots.guards.liftObstacles }.afterCatchUp(),
+    AdminHandler(AdminAPI.liftObstacles) { $0.node.features.guards.liftObstacles }.afterCatchUp(),
     AdminHandler(AdminAPI.suggestPolicies) { try await PolicyAdvisor(node: $0.node).suggestion($0.query) },
     AdminHandler(AdminAPI.checkPolicies) { try await PolicyAdvisor(node: $0.node).checkPolicies($1) },
     AdminHandler(AdminAPI.allow) { try await CallerAdmission(node: $0.node, client: $0.client).allow($1) }.afterCatchUp(),

@@ -20,10 +20,10 @@ public struct AdminServer: Sendable {
     do {
       let handler = try handler(for: request, from: exchange.peer, permissions)
       let call = AdminCall(node: node, request: request, exchange: exchange, permissions: permissions)
-      let asker = RemoteDecision.Asker(uid: exchange.peer?.user, process: exchange.peer?.process) { call.client?.person }
-      try RemoteDecision.$asker.withValue(asker) { try WorkerNodeRefusal.check(handler, on: node) }
+      let asker = Asker(uid: exchange.peer?.user, process: exchange.peer?.process) { call.client?.person }
+      try Asker.$current.withValue(asker) { try WorkerNodeRefusal.check(handler, on: node) }
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
-      let answered = try await RemoteDecision.$asker.withValue(asker) { try await run(handler, call) }
+      let answered = try await Asker.$current.withValue(asker) { try await run(handler, call) }
       guard var response = answered else { return }
       if let warning { response.headers.append(HTTPField("warning", "299 - \"\(warning)\"")) }
       exchange.respond(response)

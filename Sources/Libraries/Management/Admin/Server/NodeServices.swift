@@ -15,6 +15,7 @@ public final class NodeServices: Sendable {
   let links: LinkNetwork
   let proxy: ProxyRuntime
   let snapshots: SnapshotPublisher
+  let features: ServedFeatures
   let workloads: LocalWorkloads
   let gateways: LocalGateways
   let configuration: ConfigurationClient
@@ -31,10 +32,10 @@ public final class NodeServices: Sendable {
   let state: AdminState
   let control: any NodeControl
 
-  public init(
+  package init(
     settings: NodeSettings, cluster: ClusterRuntime, system: SocketActorSystem, links: LinkNetwork, proxy: ProxyRuntime,
     snapshots: SnapshotPublisher, workloads: LocalWorkloads, gateways: LocalGateways, configuration: ConfigurationClient,
-    serving: RevisionPropagation,
+    serving: RevisionPropagation, features: ServedFeatures,
     xds: XDSServer, ownTraffic: TrafficRecorder, meshTraffic: TrafficCollection, authority: NodeAuthority,
     secretFiles: JoinSecretFiles,
     catchingUp: StartupCatchUp, clock: WallClock, loop: EventLoop, audit: (any AuditSink)?, state: AdminState,
@@ -46,6 +47,7 @@ public final class NodeServices: Sendable {
     self.links = links
     self.proxy = proxy
     self.snapshots = snapshots
+    self.features = features
     self.workloads = workloads
     self.gateways = gateways
     self.configuration = configuration
@@ -80,11 +82,11 @@ public struct AdminState: Sendable {
   let gatewayConditions = GatewayConditions()
   let registrations = RegistrationRate()
 
-  public init(
+  package init(
     _ traffic: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher, clock: WallClock,
-    directory: String
+    features: ServedFeatures, directory: String
   ) {
     dashboard = Dashboard(directory: directory, clock: clock)
-    overview = OverviewCache(traffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
+    overview = OverviewCache(traffic, cluster: cluster, proxy: proxy, snapshots: snapshots, features: features, clock: clock)
   }
 }

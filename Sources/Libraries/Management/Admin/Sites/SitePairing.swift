@@ -11,7 +11,7 @@ import SnapshotModel
 public struct SitePairing: Sendable {
   let node: NodeServices
   private var log: SiteLog { SiteLog(node: node) }
-  private var siteSnapshot: SiteSnapshot { node.snapshots.sites.current }
+  private var siteSnapshot: SiteSnapshot { node.features.sites.current }
   private var domain: String { node.cluster.workloadDomains.current }
 
   private static let lifetimeSeconds: ClosedRange<UInt64> = 1...(30 * 24 * 3600)

@@ -94,7 +94,7 @@ struct ClusterStatus {
     let now = EventLoop.monotonicNow()
     let members: [Member] = view.shownMembers(at: now)
     let counts = MemberState.allCases.map { state in members.filter { $0.state == state }.count }
-    let gaps: [GuardGap] = node.snapshots.guards.gaps
+    let gaps: [GuardGap] = node.features.guards.gaps
     let starting = await HealthFailures(node: node).notes().map { Problem(.loading, $0) }
     let openGuards = await node.snapshots.openGuards(beside: view.control.auxiliary, gaps).map(\.text)
     let findings = Self.notes(of: serving, gaps)
@@ -127,18 +127,18 @@ struct ClusterStatus {
       links: await links(), notEnforced: serving?.notEnforced ?? [],
       openGuards: openGuards,
       xdsClients: await node.xds.status,
-      movingAddresses: node.snapshots.movingAddresses.holdings(in: view),
+      movingAddresses: node.features.movingAddresses.holdings(in: view),
       nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view),
       hardened: view.control.rights.isHardened, replacedProcesses: ReplacedProcessFeed(node: node).processes,
       floatingAddresses: serving?.floatingHolders,
-      stoppedUnits: node.snapshots.attachedUnits.withoutProcesses(besides: serving?.stoppedUnits ?? []).map {
+      stoppedUnits: node.features.attachedUnits.withoutProcesses(besides: serving?.stoppedUnits ?? []).map {
         StoppedUnitInfo(unit: $0.unit, ports: $0.ports, closedPorts: $0.closedPorts)
       },
       leftoverConnections: serving?.followed?.endings.detached.isEmpty == false ? await node.proxy.leftoverConnections() : 0
     )
   }
 
-  private static func notes(of serving: SnapshotPublisher.Serving?, _ gaps: [GuardGap]) -> [String] {
+  private static func notes(of serving: ServedSnapshot?, _ gaps: [GuardGap]) -> [String] {
     guard let serving else { return [] }
     let findings: [Finding] = serving.findings + gaps.filter { $0.effect == .unattached }.map(\.finding)
     return serving.reachablePorts(.ofThisHost).map(\.note)

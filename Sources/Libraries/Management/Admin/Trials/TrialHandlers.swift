@@ -43,7 +43,9 @@ struct TrialHandlers {
       }
       return node
     }
-    let planner = TrialPlanner(cluster: node.cluster, system: node.system, snapshots: node.snapshots, clock: node.clock)
+    let planner = TrialPlanner(
+      cluster: node.cluster, system: node.system, snapshots: node.snapshots, confinement: node.features.confinement,
+      clock: node.clock)
     if let obstacle = await planner.obstacle() { return TrialReport(waitsFor: obstacle) }
     let timeout: Duration = .milliseconds(max(1, min(request.change.timeoutMilliseconds, 600_000)))
     try await node.configuration.reachDecided(deadline: .now + timeout, includingAuxiliary: true)

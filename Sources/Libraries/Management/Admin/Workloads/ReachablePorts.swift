@@ -24,7 +24,7 @@ public struct ReachablePort: Codable, Sendable, Hashable {
   var note: String { "\(reason); \(Self.hint)" }
 }
 
-extension SnapshotPublisher.Serving {
+extension ServedSnapshot {
   /// The reachable ports of this host's workloads.
   func reachablePorts(_ sockets: @autoclosure () -> ListeningSockets) -> [ReachablePort] {
     let strict = snapshot.localWorkloads.filter { !$0.isGateway && $0.access.mutualTLS != MutualTLSDemand() }

@@ -94,7 +94,7 @@ struct WorkloadRegistrar {
 
   private func waitForCapture(of registration: WorkloadRegistration, token: UInt64) async throws {
     guard let settings = registration.hostCapture else { return }
-    do { try await node.snapshots.hostCapture.waitUntilLoaded(settings) } catch {
+    do { try await node.features.hostCapture.waitUntilLoaded(settings) } catch {
       await node.workloads.ended(registration.key, token: token)
       throw error
     }

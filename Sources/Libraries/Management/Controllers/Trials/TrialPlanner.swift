@@ -11,10 +11,14 @@ import Trials
 /// Makes a trial of a validated change: refuses what cannot be tried, and asks all nodes for the traffic that it concerns.
 public struct TrialPlanner: Sendable {
   private let cluster: ClusterRuntime
+  private let confinement: Confinement
   private let access: ConnectedCluster
   private let snapshots: SnapshotPublisher
 
-  public init(cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, clock: WallClock) {
+  package init(
+    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, confinement: Confinement, clock: WallClock
+  ) {
+    self.confinement = confinement
     self.cluster = cluster
     self.snapshots = snapshots
     access = ConnectedCluster(cluster, system: system, clock: clock)
@@ -51,7 +55,7 @@ public struct TrialPlanner: Sendable {
     let view = cluster.view
     let reach = TrialReach(
       workloads: view.registry.workloads(live: []).map(\.row), stored: stored,
-      rootNamespace: await snapshots.confinedFeed.rules.rootNamespace)
+      rootNamespace: confinement.feed.rules.rootNamespace)
     let scope = reach.scope(of: changed + replaced)
     let questions = Dictionary(uniqueKeysWithValues: view.aliveNodes.map { ($0, TrialQuestion(about: scope)) })
     let answers = await access.ask(questions)

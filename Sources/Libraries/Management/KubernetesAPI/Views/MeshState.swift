@@ -23,7 +23,7 @@ struct MeshState: Sendable {
     cluster = node.cluster.view
     self.snapshot = snapshot
     secrets = node.cluster.secrets
-    movingAddresses = node.snapshots.movingAddresses
+    movingAddresses = node.features.movingAddresses
     now = node.clock.seconds
   }
 

@@ -1,7 +1,7 @@
 import MeshObjects
 import Problems
 
-extension SnapshotPublisher.Serving {
+extension ServedSnapshot {
   /// Listeners and servers that this node's gateways leave out, since others have their port or host.
   public var gatewayConflicts: [Finding] {
     findings.filter { $0.code == Finding.Code.conflictingGateways && $0.severity == .error }

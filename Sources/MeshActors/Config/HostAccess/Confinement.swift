@@ -1,0 +1,39 @@
+import Cluster
+import MeshCompiler
+import MeshObjects
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Synchronization
+
+/// Holds each snapshot to what objects, teams and local users may use of this host.
+package final class Confinement: SnapshotInput {
+  private let cluster: ClusterRuntime
+  private let stored: Mutex<ConfinedFeed>
+
+  package init(_ grants: HostGrants, cluster: ClusterRuntime) {
+    self.cluster = cluster
+    stored = Mutex(ConfinedFeed(grants))
+  }
+
+  package var feed: ConfinedFeed { stored.withLock { $0 } }
+
+  package func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
+    round.objects = stored.withLock { $0.confine(round.objects, under: round.rights) }
+    round.findings += feed.findings
+    HostRoots.inForce = feed.rules.roots
+  }
+
+  package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+    state.confinement = feed.rules
+    state.filterMemoryShares = compiler.quotaFactors.mapValues { $0 * FilterMemory.teamBytes }
+    guard state.confinement.isHardened else { return }
+    var workloads: [String: PortUsers.Workload] = [:]
+    for (key, users) in round.workloads.users {
+      let isCaptured = round.workloads.hostCaptures[key] != nil
+      workloads["\(key)@\(cluster.local.name)"] = PortUsers.Workload(users: users.ofPorts, isCaptured: isCaptured)
+    }
+    state.portUsers = PortUsers(workloads, denied: cluster.denied)
+  }
+}

@@ -1,0 +1,56 @@
+import Capture
+import MeshCompiler
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+
+/// Makes the host's packet rules follow each snapshot, also for the attached units that do not run.
+package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
+  private let node: NodeName
+  private let rules: HostCapture
+  private let units: AttachedUnits
+
+  package init(node: NodeName, rules: HostCapture, units: AttachedUnits) {
+    self.node = node
+    self.rules = rules
+    self.units = units
+  }
+
+  package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+    state.transparentWorkloads = Set(
+      round.workloads.hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description))
+  }
+
+  package nonisolated(nonsending) func willAnnounce(
+    _ served: inout ServedSnapshot, _ round: SnapshotRound, _ compiler: SnapshotCompiler
+  ) async {
+    let captures = round.workloads.hostCaptures
+    served.capturedPorts = captures.values.flatMap(\.inboundPorts)
+    // Rules lead only to listeners that are open.
+    guard round.opensListeners else { return }
+    let stopped = stoppedUnits(besides: captures, served, compiler)
+    served.stoppedUnits = stopped.map(\.unit)
+    await rules.apply(captures, served.snapshot, served.listeners, closing: stopped.compactMap(\.closed))
+  }
+
+  private func stoppedUnits(
+    besides captures: [WorkloadKey: HostCaptureSettings], _ served: ServedSnapshot, _ compiler: SnapshotCompiler
+  ) -> [(unit: StoppedUnit, closed: ClosedPorts?)] {
+    let detached = served.followed?.endings.detached ?? []
+    // A unit counts as running exactly while it gets rules: its registration comes before its row, and goes after it.
+    let local = (captures.isEmpty ? [] : served.snapshot.localWorkloads).filter { $0.outboundPort != nil }
+    let running = local.map { served.snapshot.workloads[$0.workload] }.compactMap { facts in
+      WorkloadKey(facts).flatMap { captures[$0] }.map { (facts: facts, settings: $0) }
+    }
+    return units.stopped(besides: running) { detached.contains($0.workload(on: node).key) }.map { record in
+      let taken =
+        running.flatMap(\.settings.inboundPorts)
+        + served.listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
+      let ports = record.ports.filter { !taken.contains($0) }
+      let closed = ports.filter { record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: $0) }
+      let exclusions = closed.isEmpty ? nil : try? Exclusions(outbound: [], inbound: record.excluded)
+      return (StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed), exclusions.map { ClosedPorts(closed, $0) })
+    }
+  }
+}

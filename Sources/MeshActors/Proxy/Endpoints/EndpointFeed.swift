@@ -1,0 +1,47 @@
+import Cluster
+import Membership
+import MeshCompiler
+import Networking
+import Primitives
+import Proxy
+
+/// Gives the compiler the registry's workloads, and keeps track of the endpoints whose open connections have to end.
+struct EndpointFeed {
+  private var nodes: NodeDirectory
+  private var workloads: WorkloadFeed
+  var endings: EndingsFeed = .init()
+
+  init(_ local: ClusterLocal) {
+    nodes = NodeDirectory(local)
+    workloads = WorkloadFeed(local: local.name, translation: (local.address.host, local.listenHost))
+  }
+
+  /// Returns whether a new snapshot is due.
+  ///
+  /// - Parameter isReplaced: this process has left the cluster's protocols, so its view no longer tells which endpoints are down.
+  mutating func follow(
+    _ view: ClusterView, _ local: WorkloadNeeds, uncertified: Set<AccountKey>, isReplaced: Bool,
+    _ compiler: inout SnapshotCompiler
+  ) -> Bool {
+    nodes.update(view)
+    if !isReplaced { endings.followAddresses(view) }
+    let surroundings = WorkloadFeed.Surroundings(
+      live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts, floating: endings.floating.byHolder,
+      outboundPorts: local.outboundPorts, uncertified: uncertified)
+    let change = workloads.change(to: view.registry, in: surroundings)
+    let hasOtherEndings = !isReplaced && endings.take(change, view, at: EventLoop.monotonicNow())
+    switch change {
+    case .everything(let records): compiler.replace(workloads: records)
+    case .some(let gone, let put):
+      if gone.isEmpty, put.isEmpty { return hasOtherEndings }
+      for key in gone { compiler.removeWorkload(key) }
+      for record in put { compiler.put(record) }
+    }
+    return true
+  }
+
+  func complete(_ state: inout ProxyState, _ round: inout SnapshotRound) {
+    state.endings = endings.endings
+    round.floatingHolders = endings.floating.byAddress.mapValues { $0[0].node.string }
+  }
+}

@@ -1,0 +1,52 @@
+import Consensus
+import JOSE
+import MeshCompiler
+import MeshObjects
+import Proxy
+import SnapshotModel
+
+/// The snapshot that the workers serve, and the outcome of publishing it.
+public struct ServedSnapshot: Sendable {
+  public let snapshot: MeshSnapshot
+  public let listeners: [ListenerStatus]
+  /// The token rules of the whole mesh, whose keys are fetched ahead of time.
+  public let tokenRules: [TokenRule]
+  /// The fetched key sets, and those of the trust domains that a rule names.
+  public let keySets: [TokenRule.KeySource: JSONWebKeySet]
+  /// The parts of the configuration that have no effect on this node.
+  public let findings: [Finding]
+  /// Objects of the log that are not in force, each with the reason.
+  public let notEnforced: [String]
+  let openGuards: [OpenGuard]
+  /// Ports that could not be opened; they are tried again until they can.
+  public let unopened: [UnopenedPort]
+  public let isHardened: Bool
+  /// The number of the trial whose change is in the snapshot.
+  public let trial: UInt64?
+  /// The node that holds each floating address.
+  public let floatingHolders: [String: String]
+  /// The certificates in use; nil while the node has only the one that it started with.
+  public let certificates: CertificateManager.Holdings?
+  /// Ports of applications that other hosts reach only through this node.
+  public var capturedPorts: [UInt16] = []
+  public var stoppedUnits: [StoppedUnit] = []
+  public var followed: FollowedState?
+
+  init(_ state: ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler, _ listeners: [ListenerStatus]) {
+    snapshot = state.snapshot
+    self.listeners = listeners
+    tokenRules = compiler.tokenRules
+    keySets = state.keySets
+    findings = round.findings
+    notEnforced = round.stored.notEnforced
+    openGuards = round.stored.openGuards
+    unopened = listeners.compactMap { UnopenedPort($0, state.snapshot) } + compiler.displacedPorts.map { UnopenedPort($0) }
+    isHardened = round.rights.isHardened
+    trial = round.trial
+    floatingHolders = round.floatingHolders
+    certificates = round.contexts.holdings
+  }
+
+  /// How many objects are meant to restrict access and do not.
+  public var openGuardCount: Int { openGuards.count }
+}

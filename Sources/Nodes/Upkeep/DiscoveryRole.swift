@@ -1,0 +1,37 @@
+import Consensus
+import Controllers
+import MeshActors
+import Primitives
+import Problems
+
+/// Runs the rounds of the `DiscoveryActor` while this node holds the role, and reports what they find.
+actor DiscoveryRole: NodeComponent {
+  private let node: NodeRuntime
+  private var outOfStep: [NodeName] = []
+
+  init(node: NodeRuntime) { self.node = node }
+
+  /// Rounds follow snapshots and not changes, because only the compiler knows the new services of a change.
+  func run() async {
+    await Reconciler(node.access, holding: .discovery, wakeup: node.newSnapshot).run {
+      do { try await node.discovery.settleAddresses() } catch { node.log.warning("allocating service addresses: \(error)") }
+      let lagging = await node.discovery.nodesOutOfStep()
+      if lagging != outOfStep, !lagging.isEmpty {
+        let seconds = DiscoveryActor.gracePeriod.components.seconds
+        node.log.warning(
+          "the registry of \(lagging.map(\.string).joined(separator: ", ")) differs from this node's for \(seconds) s")
+      }
+      outOfStep = lagging
+      return .after(.seconds(5))
+    } resign: {
+      outOfStep = []
+      await node.discovery.resign()
+    }
+  }
+
+  func problems() async -> [Problem] {
+    if outOfStep.isEmpty { return [] }
+    let text = "registries out of step: \(outOfStep.map(\.string).joined(separator: ", "))"
+    return [Problem(.gossipFailure, text, remedy: "check that TCP and UDP \(node.file.ports.link) are open between the hosts")]
+  }
+}
