@@ -140,7 +140,7 @@ extension WorkloadRegistration {
     }
     do throws(SystemError) {
       let network = try PrivateNetworks.join(from: name, of: process, application: application, container: container)
-      capture = Capture(network)
+      capture = NetworkCapture(network)
       address = "\(network.address)"
       return network
     } catch { throw AdminFailure(code: .unavailable, message: "\(error)") }
