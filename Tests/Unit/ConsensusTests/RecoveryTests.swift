@@ -42,6 +42,39 @@ struct RecoveryTests {
     #expect(recovered.outranks(former) && !former.outranks(recovered))
   }
 
+  private func apply(_ command: ControlCommand, to state: inout ControlState) throws {
+    _ = try state.apply(
+      LogEntry(index: state.applied.index.next, term: state.applied.term, payload: .command(command.encoded())))
+  }
+
+  @Test(arguments: 0..<3) func `every survivor of a cluster without an id chooses the same one`(survivor: Int) throws {
+    let id = try #require(try state().pendingID)
+    var recovered = try QuorumRecovery(log: RecoveredState(), states: [state("a")]).state(of: voters[survivor])
+    #expect(recovered.pendingID == id)
+    for node in QuorumRecovery.unforgotten(in: recovered) { try apply(.forgetNode(node), to: &recovered) }
+    #expect(recovered.trust.nodes == [voters[survivor]])
+    #expect(recovered.pendingID == id)
+  }
+
+  @Test func `nodes that join do not change the id that a cluster is going to get`() throws {
+    var grown = try state()
+    let id = try #require(grown.pendingID)
+    try apply(.addTrustAnchor(node: name("a0"), certificate: [1]), to: &grown)
+    #expect(grown.pendingID == id)
+  }
+
+  @Test func `each cluster that is restored from a backup gets an id of its own`() throws {
+    let backup = try QuorumRecovery(log: RecoveredState(), states: [state("a")]).state(of: voters[0])
+    var ids = [backup.pendingID]
+    for certificate: [UInt8] in [[1], [2]] {
+      var restored = backup.restored(on: voters[0]) { $1 }
+      #expect(restored.pendingID == nil)
+      try apply(.addTrustAnchor(node: voters[0], certificate: certificate), to: &restored)
+      ids.append(restored.pendingID)
+    }
+    #expect(Set(ids).count == 3)
+  }
+
   @Test func `a node whose log contradicts the leader's begins anew even where their states are equal`() throws {
     let own = try state("a")
     var server = StateServer()

@@ -1,4 +1,4 @@
-/// Tells a cluster from every other one, also of the same name: 16 bytes, chosen at random once.
+/// Tells a cluster from every other one, also of the same name: 16 bytes, written into its log once.
 public struct ClusterID: Hashable, Sendable, CustomStringConvertible {
   public static let byteCount = 16
   public let bytes: [UInt8]

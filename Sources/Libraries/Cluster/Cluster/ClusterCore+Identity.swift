@@ -1,6 +1,5 @@
 import Consensus
 import Membership
-import Networking
 import Primitives
 import Transport
 
@@ -9,14 +8,12 @@ extension ClusterCore {
   /// On the node that leads: gives the cluster its identity, once every node can apply that.
   func identifyCluster() {
     let state = raft.state
-    guard raft.isLeader, state.identity == nil else { return }
+    guard raft.isLeader, let id = state.pendingID else { return }
     var nodes = state.trust.nodes.union(state.configuration.members)
     nodes.formUnion(membership.members.filter(\.state.isLive).map(\.name))
     let rows = Dictionary(registry.registry.nodes.map { ($0.owner, $0.row) }) { first, _ in first }
     let founders = local.hasJoined ? nodes : Set(local.listed.map(\.name) + [local.name])
-    guard let check = IdentityRule.agreedSecret(of: nodes, founders: founders, rows),
-      let id = ClusterID(bytes: secureRandom(count: ClusterID.byteCount))
-    else { return }
+    guard let check = IdentityRule.agreedSecret(of: nodes, founders: founders, rows) else { return }
     proposeQuietly(.identify(ClusterIdentity(id: id, secret: SecretMark(check: check))))
   }
 

@@ -53,6 +53,18 @@ extension ControlState {
   public static let commandVersion: UInt16 = 7
   public static let identityCommandVersion: UInt16 = 2
 
+  /// A recovery stores `pendingID` here, because it goes on to remove the CAs of the former voters.
+  static let pendingIDKey: RecordKey = MeshRecords.Kind.kept("cluster").key(name: "id")
+
+  /// The id for a cluster that has none yet. It comes from the first CA in the log, whose key is random, so all nodes that continue
+  /// one history choose the same id, even apart from each other.
+  public var pendingID: ClusterID? {
+    guard identity == nil, let first = trust.anchors.min(by: { $0.added < $1.added }) else { return nil }
+    // A record that is older than every CA has come with the backup of another cluster.
+    if let kept = auxiliary.records[Self.pendingIDKey], kept.version > first.added { return ClusterID(bytes: kept.bytes) }
+    return ClusterID(bytes: first.fingerprint.bytes.prefix(ClusterID.byteCount))
+  }
+
   /// Once and for ever: a cluster that has an identity keeps it.
   mutating func identify(_ new: ClusterIdentity) -> Outcome {
     guard new.secret.check.count == SecretMark.checkBytes, new.secret.former.isEmpty else { return .invalid(.malformedKey) }

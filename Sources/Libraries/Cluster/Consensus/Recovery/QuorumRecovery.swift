@@ -35,6 +35,7 @@ public struct QuorumRecovery: Sendable {
     var state = newest
     let former = formerVoters(besides: node, answered: answered)
     var records = AuxiliaryChange()
+    if let id = state.pendingID { records.puts.append(ObjectPut(key: ControlState.pendingIDKey, bytes: id.bytes)) }
     for voter in former {
       let key = Self.formerVoter.key(namespace: voter.string, name: "\(state.generation.number)")
       records.puts.append(
