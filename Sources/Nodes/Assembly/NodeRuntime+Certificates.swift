@@ -75,18 +75,6 @@ extension NodeRuntime {
     }
     return faults
   }
-
-  /// Serves renewed certificate files without a change of the configuration.
-  func watchTLSFiles() async {
-    var seen: Set<FileStamp> = []
-    while !Task.isCancelled {
-      try? await Task.sleep(for: FileLimits.tlsFileInterval)
-      let changed = proxy.changedTLSFiles
-      // Only once they have stood still: a certificate and its key are not written at the same moment.
-      if !changed.isEmpty, changed == seen { await snapshots.refresh() }
-      seen = changed
-    }
-  }
 }
 
 extension MeshSnapshot {

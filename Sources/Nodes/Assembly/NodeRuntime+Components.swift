@@ -10,6 +10,10 @@ import Synchronization
 import Telemetry
 import Trials
 
+extension CertificateManager: NodeComponent {}
+extension SecretBorrower: NodeComponent {}
+extension TrafficRecorder: NodeComponent {}
+
 extension NodeRuntime {
   nonisolated var components: [any NodeComponent] { componentList.withLock { $0 } }
   nonisolated var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: parts.clock) }
@@ -22,24 +26,23 @@ extension NodeRuntime {
     [
       ClusterProblems(node: self),
       WithdrawalController(node: self),
-      BackgroundJob { await self.identities.run() },
-      BackgroundJob { await self.borrowedSecrets.run() },
+      identities,
+      borrowedSecrets,
       logins,
       BackgroundJob { await self.followCluster() },
       firstConfiguration,
       DiscoveryRole(node: self),
       FetchedDocuments(node: self),
       ProxyProblems(node: self),
-      BackgroundJob { await self.ownTraffic.run() },
+      ownTraffic,
       trialParticipant,
       TrialController(cluster: access, report: reportTrial),
       releaseController,
-      BackgroundJob { await self.catchingUp.run(self.configuration) },
-      BackgroundJob { await Self.returnMemory() },
+      catchingUp,
+      MemoryReturn(),
       joinSecretSynchronizer,
       CertificateWatch(node: self),
       parts.certificateController(of: self),
-      BackgroundJob { await self.watchTLSFiles() },
       MetricsPush(node: self),
       HostSetupProblems(node: self),
       LogProblems(audit: parts.audit),
@@ -55,16 +58,14 @@ extension NodeRuntime {
       AttachmentProblems(reports: adminState.attachments),
       BackgroundJob(.accepting) { await self.followGrant() },
       BackgroundJob(.accepting) { if let token = self.options.siteToken { await self.joinSite(by: token) } },
-      BackgroundJob(.accepting) { await self.lastKnown.run() },
+      lastKnown,
       BackgroundJob(.accepting) { await self.dropLeftovers() },
-      BackgroundJob(.established) { await StartupLog(node: self).run() },
+      StartupLog(node: self),
       SettingsProposer(cluster: cluster, file: file, storage: parts.storage, log: log),
-      AuthorityLimit(cluster: cluster),
-      BackgroundJob(.established) { await self.removeDeadNodes() },
-      BackgroundJob(.established) { await FormerVoterRemoval(node: self.services).run(in: self.access) },
-      BackgroundJob(.established) {
-        await InitialHardening(file: self.file, storage: self.parts.storage).run(in: self.cluster)
-      },
+      AuthorityLimit(cluster: cluster, access: access),
+      DeadNodeRemoval(node: services, fileSettings: file.settings) { [log] in log.warning($0) },
+      FormerVoterRemoval(node: services),
+      BackgroundJob(.established) { [self] in await InitialHardening(file: file, storage: parts.storage).run(in: cluster) },
       reachability,
       BackgroundJob(.established) { await KnownMembers(of: self.node, in: self.file)?.follow(self.cluster, self.log) },
     ]
@@ -79,10 +80,6 @@ extension NodeRuntime {
   }
 
   func stopComponents(_ phase: StopPhase) async { for component in components.reversed() { await component.stop(phase) } }
-
-  private nonisolated func removeDeadNodes() async {
-    await DeadNodeRemoval(node: services, fileSettings: file.settings) { [log] in log.warning($0) }.run()
-  }
 
   private var maintenanceController: MaintenanceController {
     let isInstalled = file.path == InstalledNode.clusterFile

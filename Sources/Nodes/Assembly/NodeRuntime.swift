@@ -48,7 +48,7 @@ actor NodeRuntime {
   nonisolated let modules: WasmModuleLoader
   nonisolated let startedAt = ContinuousClock.now
   nonisolated let lastKnown: LastKnownState
-  nonisolated let catchingUp = StartupCatchUp()
+  nonisolated let catchingUp: StartupCatchUp
   nonisolated let kubernetes = KubernetesEndpoint()
   nonisolated let applicationMetrics: ApplicationMetricsReader
 
@@ -120,6 +120,7 @@ actor NodeRuntime {
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
+    catchingUp = StartupCatchUp(configuration)
     firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
     serving = RevisionPropagation(cluster: cluster, system: system)
     discovery = DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system)
@@ -270,21 +271,6 @@ actor NodeRuntime {
   private func followBundles() async {
     guard let snapshot = await snapshots.serving?.snapshot, snapshot.revision > 0 else { return }
     await bundles.want(snapshot.settings.workloadTLS.authorities.bundleURLs)
-  }
-
-  /// Returns to the system the memory that the start, a change, a handshake storm or a burst of traffic has left free.
-  static func returnMemory() async {
-    try? await Task.sleep(for: .seconds(2))
-    ProgramPages.unmap()
-    Allocator.returnFreePages(keeping: 0)
-    var stall = Duration.zero
-    while !Task.isCancelled {
-      // The allocator is locked while it walks the heap: a large heap is walked less often.
-      try? await Task.sleep(for: min(max(.seconds(5), stall * 1_000), .seconds(60)))
-      let start = ContinuousClock.now
-      Allocator.returnFreePages()
-      stall = start.duration(to: .now)
-    }
   }
 
   // MARK: Stop

@@ -5,10 +5,11 @@ import MeshActors
 import Networking
 import Primitives
 import Problems
+import Proxy
 import SnapshotModel
 import Telemetry
 
-/// Watches the ends of the certificates that this node shows or trusts.
+/// Watches the ends of the certificates that this node shows or trusts, and their files.
 actor CertificateWatch: NodeComponent {
   private static let logInterval: Duration = .seconds(60)
   /// A gateway may have a thousand certificates to parse, and `top` asks every second.
@@ -21,13 +22,27 @@ actor CertificateWatch: NodeComponent {
 
   /// Says once in the log what `status` says as long as it lasts.
   func run() async {
+    async let files: Void = watchFiles()
     var said: Set<String> = []
-    await Reconciler(node.access).run {
+    await Reconciler().run {
       let texts = await (ofHeldCertificates() + CertificateReports(node.cluster.view, at: node.parts.clock.seconds).problems)
         .map(\.text)
       for text in texts where !said.contains(text) { node.log.warning(text) }
       said = Set(texts)
-      return .after(Self.logInterval)
+      return .poll(Self.logInterval)
+    }
+    await files
+  }
+
+  /// Serves renewed certificate files without a change of the configuration.
+  private nonisolated func watchFiles() async {
+    var seen: Set<FileStamp> = []
+    await Reconciler().run(after: FileLimits.tlsFileInterval) {
+      let changed = node.proxy.changedTLSFiles
+      // The files must have stood still, because a certificate and its key are not written at the same moment.
+      if !changed.isEmpty, changed == seen { await node.snapshots.refresh() }
+      seen = changed
+      return .poll(FileLimits.tlsFileInterval)
     }
   }
 

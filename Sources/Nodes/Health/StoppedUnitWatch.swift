@@ -22,13 +22,14 @@ actor StoppedUnitWatch: NodeComponent {
 
   func run() async {
     var before: [Problem] = []
-    while (try? await Task.sleep(for: Self.interval)) != nil {
+    await Reconciler().run(after: Self.interval) {
       let stopped = await snapshots.serving?.stoppedUnits ?? []
       if !stopped.isEmpty, units.forgetDetached() { await snapshots.refresh() }
       let found = Self.strangers(at: units.withoutProcesses(besides: stopped))
       // A unit that runs is without its registration for a second when the process that holds it starts anew.
       strangers = found.filter(before.contains)
       before = found
+      return .poll(Self.interval)
     }
   }
 

@@ -1,10 +1,12 @@
 import Cluster
 import Consensus
+import Controllers
 import Primitives
 
 /// Writes into the log what a node that starts waits for, and when it is ready.
-struct StartupLog {
+struct StartupLog: NodeComponent {
   let node: NodeRuntime
+  var startPhase: StartPhase { .established }
 
   /// A node that joins a running cluster has found the others by then.
   private static let gracePeriod: Duration = .seconds(1)
@@ -18,13 +20,13 @@ struct StartupLog {
     var formedAt = start
     var isReady = false
     var said: String?
-    while !Task.isCancelled {
+    await Reconciler().run {
       let reasons = await node.reasonsNotReady
-      guard await !node.isStopping else { return }
+      guard await !node.isStopping else { return .done }
       let view = node.cluster.view
       if reasons.isEmpty, !isReady { node.log.info("node \(node.node.name) is ready") }
       isReady = isReady || reasons.isEmpty
-      if isReady, view.quorum.isReachable { return }
+      if isReady, view.quorum.isReachable { return .done }
       let ofVoters = Self.waitForFounders(in: view) ?? Self.waitForQuorum(in: view)
       if ofVoters != nil { formedAt = .now }
       let other = formedAt.duration(to: .now) < Self.formingTime ? nil : reasons.first.map { "waiting: \($0)" }
@@ -32,7 +34,7 @@ struct StartupLog {
         node.log.info(wait)
         said = wait
       }
-      try? await Task.sleep(for: Self.interval)
+      return .poll(Self.interval)
     }
   }
 

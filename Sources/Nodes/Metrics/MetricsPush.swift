@@ -24,12 +24,11 @@ actor MetricsPush: NodeComponent {
     }
   }
 
-  /// Until the task is cancelled.
   func run() async {
     let started = Self.nanoseconds(node)
-    while !Task.isCancelled {
-      try? await Task.sleep(for: MetricsLimits.pushInterval)
-      guard let snapshot = await node.snapshots.serving?.snapshot, !snapshot.settings.metricReceivers.isEmpty else { continue }
+    await Reconciler().run(after: MetricsLimits.pushInterval) {
+      guard let snapshot = await node.snapshots.serving?.snapshot, !snapshot.settings.metricReceivers.isEmpty
+      else { return .poll(MetricsLimits.pushInterval) }
       let requests = OTLPMetrics.requests(
         await NodeMetrics(node: node).families(),
         resource: [
@@ -47,6 +46,7 @@ actor MetricsPush: NodeComponent {
           node.log.info("\(name) takes metrics again")
         }
       }
+      return .poll(MetricsLimits.pushInterval)
     }
   }
 

@@ -7,19 +7,17 @@ import Problems
 /// Has the log raise its limit of CAs when they come near it. Not earlier, since nodes of earlier versions cannot follow from then on.
 struct AuthorityLimit: NodeComponent {
   let cluster: ClusterRuntime
+  let access: any ClusterAccess
   var startPhase: StartPhase { .established }
 
-  /// Until cancelled.
   func run() async {
-    for await _ in cluster.changes(of: [.raft, .trust]) {
-      while !Task.isCancelled, cluster.view.raft.leader == cluster.local.name,
-        let raise = cluster.view.control.roomForAuthorities
-      {
-        if cluster.view.nodes(belowCommandVersion: raise.commandVersion).isEmpty {
-          _ = try? await cluster.propose(.changeSettings(raise))
-        }
-        try? await Task.sleep(for: .seconds(1))
+    await Reconciler(access, on: [.raft, .trust]).run {
+      let view = cluster.view
+      guard view.raft.leader == cluster.local.name, let raise = view.control.roomForAuthorities else { return .never }
+      if view.nodes(belowCommandVersion: raise.commandVersion).isEmpty {
+        _ = try? await cluster.propose(.changeSettings(raise))
       }
+      return .poll(.seconds(1))
     }
   }
 

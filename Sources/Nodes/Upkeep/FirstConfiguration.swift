@@ -47,8 +47,9 @@ actor FirstConfiguration: NodeComponent {
     var isReadable = false
     var isValidated = false
     var heldSince: ContinuousClock.Instant?
-    while !Task.isCancelled, !file.config.isEmpty, cluster.view.control.revision == .zero {
+    await Reconciler(wakeup: wakeup).run {
       let view = cluster.view
+      guard !file.config.isEmpty, view.control.revision == .zero else { return .done }
       let holder = view.control.roles[.configuration].holder
       heldSince = holder == nil ? nil : heldSince ?? .now
       if !isReadable {
@@ -57,11 +58,11 @@ actor FirstConfiguration: NodeComponent {
         note(problem.map { "\($0); \(Self.remedy)" })
       }
       if isReadable, view.heldRoles.contains(.configuration) {
-        if await apply() { return }
+        if await apply() { return .done }
       } else if isReadable, !isValidated, let holder, let heldSince, heldSince.duration(to: .now) > Self.holderTime {
         isValidated = await validate(appliedBy: holder)
       }
-      await wakeup.wait(atMost: .seconds(1))
+      return .after(.seconds(1))
     }
   }
 

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Controllers
 
 /// Puts `"hardened": true` of the cluster file into the log once, so that `harden --undo` lasts.
 struct InitialHardening {
@@ -10,9 +11,10 @@ struct InitialHardening {
 
   func run(in cluster: ClusterRuntime) async {
     guard isDue else { return }
-    while !Task.isCancelled {
-      if await commit(in: cluster) { return storage.set(StoredFact.hardened, [1]) }
-      try? await Task.sleep(for: .milliseconds(250))
+    await Reconciler().run {
+      guard await commit(in: cluster) else { return .poll(.milliseconds(250)) }
+      storage.set(StoredFact.hardened, [1])
+      return .done
     }
   }
 

@@ -41,15 +41,13 @@ struct JoinSecretSynchronizer: NodeComponent {
   }
 
   private func acquire() async {
-    var backoff = Self.backoff
-    var pause = backoff.next()
-    while cluster.joinSecrets.joinSecret == nil, !Task.isCancelled {
+    await Reconciler(backoff: Self.backoff).run {
+      guard cluster.joinSecrets.joinSecret == nil else { return .done }
       // Without a leader it may be a forgotten node that asks one which does not know that yet.
-      if cluster.view.control.identity != nil, cluster.view.raft.leader != nil {
-        if await fetchSecret() { return await cluster.secretChanged() }
-        pause = backoff.next()
-      }
-      try? await Task.sleep(for: pause)
+      guard cluster.view.control.identity != nil, cluster.view.raft.leader != nil else { return .poll(Self.backoff.initial) }
+      guard await fetchSecret() else { return .retry() }
+      await cluster.secretChanged()
+      return .done
     }
   }
 
@@ -64,9 +62,7 @@ struct JoinSecretSynchronizer: NodeComponent {
   private func follow() async {
     var known = cluster.joinSecrets.joinSecret
     for await _ in cluster.changes(of: .trust) {
-      while !cluster.secrets.isShared, !Task.isCancelled {
-        if await !learn() { try? await Task.sleep(for: Self.backoff.initial) }
-      }
+      await Reconciler().run { await learn() }
       if cluster.local.hasJoined { keepKey() }
       // A secret that the log does not know may still turn out to be wrong.
       guard let secret = cluster.joinSecrets.joinSecret, cluster.view.control.identity != nil else { continue }
@@ -80,11 +76,12 @@ struct JoinSecretSynchronizer: NodeComponent {
     }
   }
 
-  /// Asks the others; whether this node knows what it has to know then.
-  private func learn() async -> Bool {
+  /// Asks the others, until this node has the key that they share.
+  private func learn() async -> Reconciler.Next {
+    guard !cluster.secrets.isShared else { return .done }
     let isKnown = if let secret = cluster.joinSecrets.joinSecret { await learnSecret(after: secret) } else { await learnKey() }
     if isKnown { await cluster.secretChanged() }
-    return isKnown
+    return .poll(isKnown ? .zero : Self.backoff.initial)
   }
 
   private func learnSecret(after former: JoinSecret) async -> Bool {

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Controllers
 import Membership
 import MeshActors
 import Primitives
@@ -8,7 +9,8 @@ import Primitives
 ///
 /// Of the control state what was applied since is written, and the whole only when that has grown as large: a change costs the disk what
 /// it changes. A storm of changes costs one write for each pause.
-actor LastKnownState {
+actor LastKnownState: NodeComponent {
+  nonisolated var startPhase: StartPhase { .accepting }
   private let cluster: ClusterRuntime
   private let storage: NodeStorage
   private let clock: WallClock
@@ -33,37 +35,32 @@ actor LastKnownState {
 
   /// Follows the cluster until cancelled. An operator's changes are saved at once; rows come in bursts and may lag a second.
   func run() async {
-    await withDiscardingTaskGroup { group in
-      group.addTask { await self.followControl() }
-      // For `recover-quorum`. Seldom, since Leases are renewed all the time.
-      group.addTask { await self.follow(.auxiliary, pause: .seconds(5)) { await self.saveControl() } }
-      group.addTask {
-        await self.follow(.registry, pause: .milliseconds(500)) {
-          await self.saveWorkloads()
-          // The row of a new workload is replaced after its first health check: one write for both.
-          try? await Task.sleep(for: .milliseconds(500))
-          await self.saveRows()
-        }
-      }
-    }
-  }
-
-  private func followControl() async {
-    for await _ in cluster.changes(of: [.objects, .trust, .roles, .addresses]) {
-      let before: CatchUpMessage.Head = kept
+    async let records: Void = followRecords()
+    async let rows: Void = followRegistry()
+    for await _ in cluster.changes(of: [.objects, .trust, .roles, .addresses]) where !Task.isCancelled {
+      let before = kept
       await saveControl()
       // A start has nothing to write. A pause after it would hold back all that the node then catches up with.
       if kept != before { try? await Task.sleep(for: .milliseconds(250)) }
-      if Task.isCancelled { return }
+    }
+    _ = await (records, rows)
+  }
+
+  /// `recover-quorum` needs the records. They are saved seldom, since Leases are renewed all the time.
+  private func followRecords() async {
+    for await _ in cluster.changes(of: .auxiliary) where !Task.isCancelled {
+      await saveControl()
+      try? await Task.sleep(for: .seconds(5))
     }
   }
 
-  private nonisolated func follow(
-    _ wanted: ClusterChange, pause: Duration, _ save: @Sendable () async -> Void
-  ) async {
-    for await _ in cluster.changes(of: wanted) {
-      await save()
-      do { try await Task.sleep(for: pause) } catch { return }
+  private func followRegistry() async {
+    for await _ in cluster.changes(of: .registry) where !Task.isCancelled {
+      saveWorkloads()
+      // The row of a new workload is replaced after its first health check: one write for both.
+      try? await Task.sleep(for: .milliseconds(500))
+      await saveRows()
+      try? await Task.sleep(for: .milliseconds(500))
     }
   }
 

@@ -31,19 +31,19 @@ struct Reachability: NodeComponent {
     defer { withExtendedLifetime(actor) {} }
     var due = ContinuousClock.now
     var wasUnreachable = false
-    while !Task.isCancelled {
-      try? await Task.sleep(for: Self.retryInterval)
+    await Reconciler().run(after: Self.retryInterval) {
       await tellUnreachedNodes()
       let isUnreached: Bool =
         if case .node(let own)? = cluster.view.registry.row(.node(cluster.local.name))?.content {
           !own.unreachableFrom.isEmpty
         } else { false }
       let isDue = isDoubted.exchange(false, ordering: .relaxed) || ContinuousClock.now >= due || isUnreached
-      guard isDue, await !isStopping() else { continue }
+      guard isDue, await !isStopping() else { return .poll(Self.retryInterval) }
       let found = await survey()
       if let problem = found.problem, !wasUnreachable { log.warning(problem) }
       wasUnreachable = found.problem != nil
       if !found.reachedFrom.isEmpty { due = .now + Self.interval }
+      return .poll(Self.retryInterval)
     }
   }
 

@@ -16,9 +16,10 @@ struct SettingsProposer: NodeComponent {
     var reader = ByteReader((try? storage.value(StoredFact.fileSettings)) ?? [])
     let last = try? ClusterSettings(from: &reader)
     if last == nil { rememberFile() }
-    while !Task.isCancelled {
-      if await decide(since: last) { return rememberFile() }
-      try? await Task.sleep(for: .seconds(1))
+    await Reconciler().run {
+      guard await decide(since: last) else { return .poll(.seconds(1)) }
+      rememberFile()
+      return .done
     }
   }
 

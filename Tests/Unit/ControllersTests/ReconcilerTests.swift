@@ -35,6 +35,28 @@ import Testing
     }
   }
 
+  @Test func `a poller needs no cluster, and ends when a round is done`() async {
+    var rounds = 0
+    await Reconciler().run(after: .milliseconds(1)) {
+      rounds += 1
+      return rounds < 3 ? .poll(.milliseconds(1)) : .done
+    }
+    #expect(rounds == 3)
+  }
+
+  @Test func `a poller that is cancelled before its first round runs none`() async {
+    let events = Events()
+    let task = Task {
+      await Reconciler().run(after: .seconds(3_600)) {
+        events.add("round")
+        return .done
+      }
+    }
+    task.cancel()
+    await task.value
+    #expect(events.all.isEmpty)
+  }
+
   @Test func `a failed round is repeated, at the latest when it asks`() async throws {
     let (cluster, events) = (try FakeCluster(), Events())
     let job = BackgroundJob {

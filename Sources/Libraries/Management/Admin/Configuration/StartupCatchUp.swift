@@ -1,10 +1,11 @@
+import Controllers
 import MeshActors
 import Primitives
 
 /// Tracks whether this process has caught up with the log since its start. The state on its disk may lack the last changes
 /// (`LastKnownState` writes now and then, and a voter's log does not say how far it is committed), so responses before that
 /// could go back in time.
-public actor StartupCatchUp {
+public actor StartupCatchUp: NodeComponent {
   private enum State {
     case going
     case done
@@ -19,26 +20,23 @@ public actor StartupCatchUp {
   /// Between two attempts while nobody leads.
   private static let interval: Duration = .milliseconds(100)
 
+  private let configuration: ConfigurationClient
   private var state = State.going
   private var waiters: [CheckedContinuation<Void, Never>] = []
 
-  public init() {}
+  public init(_ configuration: ConfigurationClient) { self.configuration = configuration }
 
   /// Asks until somebody who leads has said what is decided, and this node has it.
-  public func run(_ configuration: ConfigurationClient) async {
+  public func run() async {
     let timer = Task {
       try? await Task.sleep(for: Self.timeout)
       self.become(.late)
     }
-    var attempts: Backoff = Self.attempts
-    while !Task.isCancelled {
-      do {
-        try await configuration.reachDecided(deadline: .now + attempts.next())
-        timer.cancel()
-        return become(.done)
-      } catch {
-        try? await Task.sleep(for: Self.interval)
-      }
+    var attempts = Self.attempts
+    await Reconciler().run {
+      do { try await configuration.reachDecided(deadline: .now + attempts.next()) } catch { return .poll(Self.interval) }
+      become(.done)
+      return .done
     }
     timer.cancel()
     become(.late)

@@ -1,32 +1,36 @@
 import Cluster
 import Consensus
+import Controllers
 import Membership
 import Networking
 import Primitives
 import Telemetry
 
 /// On the node that leads: forgets the nodes that have been dead for `forgetDeadNodesSeconds`, as `mesh-node forget` does.
-public struct DeadNodeRemoval: Sendable {
+package struct DeadNodeRemoval: NodeComponent {
   private let node: NodeServices
   /// Of this node's cluster file, which counts where the log has no such setting.
   private let fileSettings: ClusterSettings
   private let report: @Sendable (String) -> Void
+  package var startPhase: StartPhase { .established }
 
-  public init(node: NodeServices, fileSettings: ClusterSettings, report: @escaping @Sendable (String) -> Void) {
+  package init(node: NodeServices, fileSettings: ClusterSettings, report: @escaping @Sendable (String) -> Void) {
     self.node = node
     self.fileSettings = fileSettings
     self.report = report
   }
 
-  /// Until cancelled.
-  public func run() async {
-    for await _ in node.cluster.changes(of: [.raft, .trust]) {
-      let term: Term = node.cluster.view.raft.term
-      var watch = DeadNodeWatch()
-      while !Task.isCancelled, period(in: term) != nil {
-        await forgetDue(by: &watch, in: term)
-        try? await Task.sleep(for: AdminLimits.deadNodeInterval)
+  package func run() async {
+    var term = node.cluster.view.raft.term
+    var watch = DeadNodeWatch()
+    await Reconciler(node.access, on: [.raft, .trust]).run {
+      if period(in: term) == nil {
+        term = node.cluster.view.raft.term
+        watch = DeadNodeWatch()
       }
+      guard period(in: term) != nil else { return .never }
+      await forgetDue(by: &watch, in: term)
+      return .poll(AdminLimits.deadNodeInterval)
     }
   }
 

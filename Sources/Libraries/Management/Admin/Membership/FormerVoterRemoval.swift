@@ -5,16 +5,17 @@ import Primitives
 import Telemetry
 
 /// On the node that leads: finishes a recovery by forgetting the voters that it has shut out.
-package struct FormerVoterRemoval: Sendable {
+package struct FormerVoterRemoval: NodeComponent {
   /// The other survivors link to this node within it. They renew what the former voters have signed before those CAs are removed.
   private static let arrivalTime: Duration = .seconds(3)
 
   private let node: NodeServices
+  package var startPhase: StartPhase { .established }
 
   package init(node: NodeServices) { self.node = node }
 
-  package func run(in cluster: any ClusterAccess) async {
-    await Reconciler(cluster, on: .raft).run {
+  package func run() async {
+    await Reconciler(node.access, on: .raft).run {
       let view = node.cluster.view
       let names = QuorumRecovery.unforgotten(in: view.control)
       guard view.raft.leader == node.name, !names.isEmpty else { return .never }

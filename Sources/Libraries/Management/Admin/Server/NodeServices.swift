@@ -1,4 +1,5 @@
 import Cluster
+import Controllers
 import EnvoyAPI
 import MeshActors
 import Networking
@@ -66,6 +67,7 @@ public final class NodeServices: Sendable {
   }
 
   var name: NodeName { settings.name }
+  var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: clock) }
 
   /// Audits a refusal, and returns it as the client gets it.
   func refuse(_ denial: DeniedAct) -> AdminFailure {

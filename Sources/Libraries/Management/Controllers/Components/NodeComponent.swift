@@ -53,7 +53,7 @@ package enum StopPhase: Sendable {
   case replaced
 }
 
-/// A component that only runs.
+/// A step of the start, or a reader of a stream, that has nothing to report.
 package struct BackgroundJob: NodeComponent {
   package let startPhase: StartPhase
   private let work: @Sendable () async -> Void

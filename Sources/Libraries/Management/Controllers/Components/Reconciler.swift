@@ -3,17 +3,20 @@ import Consensus
 import MeshActors
 import Primitives
 
-/// The loop of a controller. It runs one round at a time: at the start, after a change, and when the last round has asked for it.
+/// The loop of a component. It runs one round at a time: at the start, after a change, and when the last round has asked for it.
 package struct Reconciler: Sendable {
   /// When the next round is due if nothing changes.
   package enum Next: Sendable, Equatable {
     case never
     case after(Duration)
+    /// No change brings the next round sooner. This wait needs no second task, so it costs an idle node less than `after`.
+    case poll(Duration)
     /// The round has failed. The pause grows with each failure in a row.
     case retry(atLatest: Duration? = nil)
+    case done
   }
 
-  private let cluster: any ClusterAccess
+  private let cluster: (any ClusterAccess)?
   private let changes: ClusterChange
   private let role: Role?
   private let wakeup: Wakeup
@@ -23,8 +26,8 @@ package struct Reconciler: Sendable {
   ///   - role: rounds run only while this node holds it.
   ///   - wakeup: for causes that are not the cluster's changes.
   package init(
-    _ cluster: any ClusterAccess, on changes: ClusterChange = [], holding role: Role? = nil, wakeup: Wakeup = Wakeup(),
-    backoff: Backoff = Backoff(from: .milliseconds(200), upTo: .seconds(10))
+    _ cluster: (any ClusterAccess)? = nil, on changes: ClusterChange = [], holding role: Role? = nil,
+    wakeup: Wakeup = Wakeup(), backoff: Backoff = Backoff(from: .milliseconds(200), upTo: .seconds(10))
   ) {
     self.cluster = cluster
     self.changes = role == nil ? changes : changes.union(.roles)
@@ -35,20 +38,22 @@ package struct Reconciler: Sendable {
 
   package func wake() { wakeup.signal() }
 
-  /// Runs until it is cancelled.
+  /// Runs until it is cancelled, or a round returns `done`.
   ///
   /// - Parameter resign: forgets what was true only while the role was held.
   package nonisolated(nonsending) func run(
-    _ round: nonisolated(nonsending) () async -> Next, resign: nonisolated(nonsending) () async -> Void = {}
+    after delay: Duration? = nil, _ round: nonisolated(nonsending) () async -> Next,
+    resign: nonisolated(nonsending) () async -> Void = {}
   ) async {
+    if let delay { try? await Task.sleep(for: delay) }
     // Before the first round, so that no change falls between the two.
-    let stream = changes.isEmpty ? nil : cluster.changes(of: changes)
+    let stream = changes.isEmpty ? nil : cluster?.changes(of: changes)
     let follower = stream.map { stream in Task { for await _ in stream { wakeup.signal() } } }
     defer { follower?.cancel() }
     var pauses = backoff
     var wasActive = false
     while !Task.isCancelled {
-      let isActive = role.map(cluster.holds) ?? true
+      let isActive = role.map { cluster?.holds($0) == true } ?? true
       if wasActive, !isActive { await resign() }
       wasActive = isActive
       switch isActive ? await round() : .never {
@@ -58,6 +63,10 @@ package struct Reconciler: Sendable {
       case .after(let pause):
         pauses.reset()
         await wakeup.wait(atMost: pause)
+      case .poll(let pause):
+        pauses.reset()
+        try? await Task.sleep(for: pause)
+      case .done: return
       case .retry(let latest):
         let pause = pauses.next()
         await wakeup.wait(atMost: min(pause, latest ?? pause))

@@ -59,7 +59,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
 
   /// Without logins it only waits for a change.
   package func run() async {
-    await Reconciler(cluster, wakeup: served.changes).run {
+    await Reconciler(wakeup: served.changes).run {
       await keepUp()
       return served.state.all.isEmpty && !served.state.isKeyOutdated ? .never : .after(LoginServiceLimits.upkeepInterval)
     }

@@ -106,7 +106,7 @@ package actor AddressController: NodeComponent {
   }
 
   package func run() async {
-    await Reconciler(cluster, wakeup: addresses.changes).run {
+    await Reconciler(wakeup: addresses.changes).run {
       takeEntries()
       return .never
     }

@@ -15,7 +15,7 @@ actor SiteRecordWriter {
   nonisolated let observation: Mutex<BorderObservation> = Mutex(BorderObservation())
   private nonisolated let unwritten: Mutex<Set<DNSLabel>> = Mutex([])
   private let cluster: any ClusterAccess
-  private let reconciler: Reconciler
+  private let reconciler: Reconciler = Reconciler()
   private let changed: @Sendable () -> Void
   private let tell: @Sendable (Notice) -> Void
   private var records: SiteRecords = SiteRecords()
@@ -26,7 +26,6 @@ actor SiteRecordWriter {
     self.cluster = cluster
     self.tell = tell
     changed = written
-    reconciler = Reconciler(cluster)
   }
 
   func run() async { await reconciler.run { await round() } }
