@@ -1,3 +1,4 @@
+import Admin
 import Cluster
 import Controllers
 import MeshActors
