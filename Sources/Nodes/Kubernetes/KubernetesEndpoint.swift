@@ -69,7 +69,8 @@ actor KubernetesEndpoint {
   ) throws(SystemError) -> LoopBound<[SmallHTTPServer]> {
     let api = KubernetesServer(
       node: .init(
-        cluster: node.cluster, configuration: node.configuration, snapshots: node.snapshots, domain: node.file.domain,
+        cluster: node.cluster, configuration: node.configuration, snapshots: node.snapshots,
+        movingAddresses: node.features.movingAddresses, domain: node.file.domain,
         clock: node.parts.clock
       ) { [audit = node.parts.audit] change, reply, user in
         audit?.note(change, reply) { line in

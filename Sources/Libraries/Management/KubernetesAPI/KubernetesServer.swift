@@ -24,18 +24,20 @@ public struct KubernetesServer: Sendable {
     let cluster: ClusterRuntime
     let configuration: ConfigurationClient
     let snapshots: SnapshotPublisher
+    let movingAddresses: MovingAddresses
     let domain: String
     let clock: WallClock
     let audit: Audit
 
     public init(
-      cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher, domain: String,
-      clock: WallClock,
-      audit: @escaping Audit
+      cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher,
+      movingAddresses: MovingAddresses,
+      domain: String, clock: WallClock, audit: @escaping Audit
     ) {
       self.cluster = cluster
       self.configuration = configuration
       self.snapshots = snapshots
+      self.movingAddresses = movingAddresses
       self.domain = domain
       self.clock = clock
       self.audit = audit

@@ -23,7 +23,7 @@ struct MeshState: Sendable {
     cluster = node.cluster.view
     self.snapshot = snapshot
     secrets = node.cluster.secrets
-    movingAddresses = node.features.movingAddresses
+    movingAddresses = node.movingAddresses
     now = node.clock.seconds
   }
 
