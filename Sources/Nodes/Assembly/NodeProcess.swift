@@ -96,7 +96,7 @@ public enum NodeProcess {
       try ProcessSettings.protectMemory()
     } catch { log.warning("\(error)") }
     if let predecessor { try file.checkBeforeReload(of: node, replacing: predecessor) }
-    if options.token == nil { try KnownMembers(of: node, in: file)?.checkBeforeStart() }
+    try KnownMembers(of: node, in: file)?.checkBeforeStart(hasToken: options.token != nil)
     DescriptorStore.shared.activate(inheriting: try await predecessor?.takeOver() ?? RestartInPlace.inheritedDescriptors())
     var options = options
     options.isReload = predecessor != nil

@@ -22,11 +22,12 @@ struct KnownMembers {
     (self.file, self.node) = (file, node)
   }
 
-  /// Refuses an empty data directory while a member runs. Where none answers, all hosts may have been wiped on purpose.
-  func checkBeforeStart() throws(StartFailure) {
+  /// Refuses an empty data directory with a token, or while a member runs. Where none answers, all hosts may have been wiped on purpose.
+  func checkBeforeStart(hasToken: Bool) throws(StartFailure) {
     let directory = file.dataDirectory(of: node)
-    guard NodeRecovery.isEmpty(directory), let secret = try? JoinSecret(path: file.joinSecretPath),
-      let bytes = try? readFile(path, bytesMax: Self.bytesMax)
+    guard NodeRecovery.isEmpty(directory) else { return }
+    if hasToken { throw StartFailure("\(file.path) would begin a new cluster; move it away to join with the token") }
+    guard let secret = try? JoinSecret(path: file.joinSecretPath), let bytes = try? readFile(path, bytesMax: Self.bytesMax)
     else { return }
     let lines = bytes.split(separator: 0x0A).map { String(decoding: $0, as: UTF8.self) }
     let addresses = lines.dropFirst().prefix(Self.addressesMax).compactMap { try? SocketAddress(parsing: $0) }

@@ -252,6 +252,14 @@ def a_first_node_that_is_put_back_to_its_time_alone_returns(lab):
     lab.await_pages(403)
 
 
+@case(nodes=1)
+def a_wiped_first_node_with_a_token_founds_no_cluster(lab):
+    token = lab.json("token", "create")["token"]
+    lab.kill("n1")
+    shutil.rmtree(lab.machines.data("n1"))
+    assert "would begin a new cluster" in lab.attempt("start", "--token", token).stderr
+
+
 @case()
 def two_wiped_voters_are_no_quorum(lab):
     lab.kill("n2", "n3")
