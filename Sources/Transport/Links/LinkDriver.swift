@@ -51,6 +51,7 @@ final class LinkDriver: LinkOwner {
     var claim: NameClaim = NameClaim()
     /// The peer's wall clock differed from this node's when the last link was opened.
     var clockDiffers = false
+    var refusedProcess: (incarnation: UInt64, denial: LinkDenial)?
 
     var all: [Link] { (link.map { [$0] } ?? []) + retired }
   }
@@ -142,7 +143,8 @@ final class LinkDriver: LinkOwner {
   }
 
   private func denial(of peer: LinkHandshake.Peer) -> LinkDenial? {
-    shared.handlers.withLock { $0.admission }?(peer.node, peer.trust, peer.authorities, peer.ownsAuthority)
+    if let refused = peers[peer.node]?.refusedProcess, refused.incarnation == peer.incarnation { return refused.denial }
+    return shared.handlers.withLock { $0.admission }?(peer.node, peer.trust, peer.authorities, peer.ownsAuthority)
   }
 
   func judgeAgain(_ nodes: Set<NodeName>) {

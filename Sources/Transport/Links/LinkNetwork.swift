@@ -142,6 +142,11 @@ public final class LinkNetwork: FrameCarrier {
   /// Asks `onAdmission` again about those of these nodes that the join secret alone has let in, and ends the links that it denies.
   public func judgeAgain(_ nodes: Set<NodeName>) { loop.post { [driver] in driver.value.judgeAgain(nodes) } }
 
+  /// Ends the links with the process at the other end, and refuses it from now on. The node's next process is judged anew.
+  public func refuseProcess(of peer: LinkPeer, _ denial: LinkDenial) {
+    loop.post { [driver] in driver.value.refuseProcess(of: peer, denial) }
+  }
+
   /// Ends all links, and refuses every peer from now on. It goes on dialling, so that the peers learn why.
   public func withdraw(_ denial: LinkDenial) { loop.post { [driver] in driver.value.withdraw(denial) } }
 

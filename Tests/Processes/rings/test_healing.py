@@ -1,4 +1,7 @@
-"""A cluster of an earlier version has grown by tokens and lost its first host. The upgrade has to heal it."""
+"""A cluster of an earlier version has grown by tokens and lost its first host. The upgrade has to heal it.
+
+That version is older than 0.3.0, so an upgraded node refuses the others until they follow.
+"""
 
 import functools
 import json
@@ -82,13 +85,24 @@ def test_its_survivors_have_no_quorum_after_a_restart(hosts):
     assert not hosts.on("n2", "apply", "-f", "-", text=SECRET)
 
 
-def test_the_first_upgraded_node_brings_the_quorum_back(hosts):
+def test_an_upgraded_node_refuses_the_old_one_with_the_way_to_upgrade(hosts):
     hosts.kill("n2")
     hosts.boot("n2", hosts.new)
+    hosts.program = hosts.new
+    advice = "n3 runs a version before 0.3.0; upgrade it to 0.3.0 first"
+    for node in ("n2", "n3"):
+        eventually(lambda: advice in pathlib.Path(hosts.directory, f"{node}.log").read_text(), f"the log of {node} says it", 60)
+    eventually(lambda: advice in hosts.on("n2", "members", "-o", "json"), "members says it", 60)
+    assert not hosts.on("n2", "apply", "-f", "-", text=SECRET)
+
+
+def test_the_last_release_is_accepted_and_brings_the_quorum_back(hosts, last_release):
+    hosts.kill("n3")
+    hosts.boot("n3", last_release)
     hosts.await_writable("n2", "n3")
 
 
-def test_an_old_member_admits_a_new_node(hosts):
+def test_a_member_of_the_last_release_admits_a_new_node(hosts):
     hosts.join("n4", hosts.new, hosts.on("n3", "token", "create").split()[0])
     hosts.await_writable("n4")
 
@@ -96,7 +110,6 @@ def test_an_old_member_admits_a_new_node(hosts):
 def test_the_lost_join_secret_is_named_and_replaced(hosts):
     hosts.kill("n3")
     hosts.boot("n3", hosts.new)
-    hosts.program = hosts.new
     hosts.await_writable("n2", "n3", "n4")
     assert any("rotate-join-secret" in note for note in hosts.status("n3")["notes"])
     eventually(lambda: hosts.on("n3", "rotate-join-secret"), "the secret is replaced", 60)

@@ -14,6 +14,7 @@ extension ClusterCore {
       return denied(peerClass.denial(of: act, to: node))
     }
     if frame.id == 0 { nodesWithoutRollCall.insert(node) } else { nodesWithoutRollCall.remove(node) }
+    guard passesVersionGate(frame, from: peer) else { return }
     let generation = frame.id == 0 ? raft.state.generation : Generation(frame.id - 1)
     switch frame.kind {
     // Terms must not pass between generations. A node of an earlier one catches up from outside first.
@@ -34,5 +35,25 @@ extension ClusterCore {
         frame.body, from: node, speaksForTheLog: peerClass.speaksForTheLog && generation >= raft.state.generation)
     default: break
     }
+  }
+
+  private func passesVersionGate(_ frame: Frame, from peer: LinkPeer) -> Bool {
+    // Only an admitted control node hands out the log, and may ask.
+    guard frame.id == 0, raft.state.trust.nodes.contains(local.name), speaksForCluster(local.name) else { return true }
+    let step = versionGate.receive(frame, on: peer.link)
+    if step == .holdAndAsk, let askVersion {
+      let bound = LoopBound(self, on: loop)
+      Task { [loop] in
+        let version = await askVersion(peer.node)
+        loop.post { bound.value.learn(version, of: peer) }
+      }
+    }
+    return step == .pass
+  }
+
+  private func learn(_ version: PeerVersion, of peer: LinkPeer) {
+    guard !isStopped else { return }
+    if version == .tooOld { links.refuseProcess(of: peer, VersionGate.denial(of: peer.node)) }
+    for frame in versionGate.learn(version, on: peer.link) { received(frame, from: peer) }
   }
 }

@@ -27,6 +27,8 @@ final class ClusterCore: TurnHandler {
   let rollCall: RollCallDriver
 
   private(set) var forward: ClusterRuntime.Forward?
+  private(set) var askVersion: ClusterRuntime.AskVersion?
+  var versionGate: VersionGate = VersionGate()
   let secrets: ClusterSecrets
   var nodeRow: NodeRow
   private(set) var registryVersion: UInt64 = 0
@@ -139,12 +141,14 @@ final class ClusterCore: TurnHandler {
     return socketAddress
   }
 
-  func start(forward: @escaping ClusterRuntime.Forward) throws {
+  func start(forward: @escaping ClusterRuntime.Forward, askVersion: @escaping ClusterRuntime.AskVersion) throws {
+    self.askVersion = askVersion
     self.forward = forward
     let bound = LoopBound(self, on: loop)
     links.onFrame([.raft, .membership, .registry, .lease, .catchUp, .progress, .rollCall]) { peer, frame in
       bound.value.received(frame, from: peer)
     }
+    links.onLinkClosed { peer, _ in bound.value.versionGate.forget(peer.link) }
     links.allow { bound.value.membership.gracePeriod * 2 }
     partFromTheRemoved()
     try membership.start()

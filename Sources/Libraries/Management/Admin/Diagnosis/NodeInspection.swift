@@ -52,6 +52,24 @@ public struct NodeInspection: Sendable {
     other == node.name ? await HealthFailures(node: node).own() : try await ask(other, .healthFailures, [], within: .seconds(2))
   }
 
+  /// The subject `healthFailures` came with 0.3.0. This goes in 0.5.0, with `VersionGate`.
+  public static func version(of other: NodeName, using system: SocketActorSystem) async -> PeerVersion {
+    do {
+      let bytes = try await RemoteCall.with(timeout: timeout) {
+        try await DiagnosisActor.on(other, using: system).inspect(Subject.healthFailures.rawValue, [])
+      }
+      let reply = try? JSONDecoder().decode(Reply<[String: String]>.self, from: Data(bytes))
+      return reply?.failure?.code == .notFound ? .tooOld : .supported
+    } catch {
+      switch (error as? MeshError)?.code {
+      case .unknownTarget: return .tooOld
+      // The peer's log lacks this node, so it takes no log from it either. Asking again would fill its audit log.
+      case .unauthorized: return .supported
+      default: return .unanswered
+      }
+    }
+  }
+
   func probe(_ request: GatewayProbeRequest, on other: NodeName) async throws -> GatewayProbeResult {
     other == node.name
       ? await GatewayProbe(node: node).here(request)
@@ -84,9 +102,7 @@ public struct NodeInspection: Sendable {
         try await DiagnosisActor.on(other, using: node.system).inspect(subject.rawValue, question)
       }
     } catch let error as MeshError {
-      let reason =
-        [.unknownTarget, .unknownActor].contains(error.code) ? "is of an earlier version" : "is not reached: \(error.message)"
-      throw AdminFailure(code: .unavailable, message: "node \(other) \(reason); ask on its host")
+      throw AdminFailure(code: .unavailable, message: "node \(other) is not reached: \(error.message); ask on its host")
     }
     let reply = try JSONDecoder().decode(Reply<Answer>.self, from: Data(bytes))
     guard let answer = reply.answer else { throw reply.failure ?? AdminFailure(code: .internal, message: "an empty answer") }
