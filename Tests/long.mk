@@ -71,8 +71,8 @@ rolling: build ## restart workloads 1,000 and nodes 30 times under load and coun
 reload: $(BUILT) ## replace the processes of two nodes under load, also by programs that fail
 	$(call rings,reload)
 
-trials: $(BUILT) ## trials of the configuration on ten nodes, without a majority, and beside an older version: BESIDE=PROGRAM
-	$(call rings,trials trials_long trial_table -s --timed $(if $(BESIDE),--beside=$(BESIDE)))
+trials: $(BUILT) ## trials of the configuration on ten nodes, and without a majority
+	$(call rings,trials trials_long trial_table -s --timed)
 
 upgrade: $(BUILT) ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
 	$(call rings,upgrade healing upgrade_many -s $(if $(FROM),--from="$(FROM)"))

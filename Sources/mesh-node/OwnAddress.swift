@@ -48,7 +48,6 @@ struct OwnAddress {
     return leadsBack ? seen.first : nil
   }
 
-  /// Nil from a member of an earlier version.
   private static func ask(_ member: SocketAddress, from own: IPAddress) -> IPAddress? {
     guard let socket = try? Socket.connect(to: member, from: own), isReady(socket.descriptor, for: POLLOUT) else { return nil }
     _ = ProxyProtocol.header(naming: MeshPortPurpose.reflection.authority).withUnsafeBytes { socket.write($0) }

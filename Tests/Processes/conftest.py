@@ -22,7 +22,7 @@ def pytest_addoption(parser):
     add("--from", dest="earlier", metavar="SOURCE", help="upgrade: the commit or program to start with")
     add("--affected", metavar="SOURCE", help="healing: the commit or program to start with")
     add("--trials", type=int, default=20, help="moving_address_figures: trials of each fault in each family")
-    add("--beside", metavar="PROGRAM", type=os.path.abspath, help="dual_stack, releases_long, trials_long, udp: an earlier version, to run on one host")
+    add("--beside", metavar="PROGRAM", type=os.path.abspath, help="dual_stack: an earlier version, to run on one host")
     add("--envoy", action="store_true", help="gateway_api: the gateway and the sidecars are Envoys")
     add("--shots", metavar="FOLDER", help="dashboard: take pictures of every view, light and dark, wide and narrow")
     add("--whole", action="store_true", help="shop: also PostgreSQL, PHP, mosquitto, cron, podman, and every order of a reboot; stateful: also RabbitMQ and HAProxy; "

@@ -103,20 +103,11 @@ public distributed actor ConfigActor: MeshActor {
       throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
     }
     let base = pending.base(cluster.view.control)
-    var awaitsVersions = false
     let admission = CrashWatch.excusing("validating a change") {
       CanaryAdmission(decide(change, on: base, reusing: served), of: change, on: base, at: cluster.clock.milliseconds()) {
         [cluster] in
         cluster.view.workloadRecords(in: $0)
-      } view: {
-        let view = cluster.view
-        awaitsVersions = awaitsVersions || view.awaitsEntries(forCommandVersion: MeshRecords.commandVersion)
-        return view
       }
-    }
-    if awaitsVersions, attempt == 0 {
-      _ = await cluster.viewOnceHeard(forCommandVersion: MeshRecords.commandVersion)
-      return .overtaken
     }
     let decision = admission.decision
     guard !change.isDryRun, decision.reply.isAccepted else { return .answered(decision.reply) }
@@ -206,7 +197,7 @@ public distributed actor ConfigActor: MeshActor {
       change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
     )
     .withinQuotas(change, state, configuration)
-    .guardingLogins(change, state, configuration, cluster)
+    .checkingLogins(change, state, configuration, cluster)
   }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.

@@ -114,7 +114,8 @@ public struct DecodedObjects: Sendable {
   private mutating func decode(
     _ key: RecordKey, _ stored: ObjectRecord, _ secrets: SecretSeal, _ other: DecodedObjects?
   ) -> StoredObject? {
-    if key.kind == OlderNodeGuards.kind { return nil }
+    // Up to 0.3.0, such records denied all requests on nodes that knew no logins. They may still be stored.
+    if key.kind == "OlderNodeGuard" { return nil }
     if let other, other.hadKey == hadKey, let same = other.decoded[key], same.version == stored.version {
       decoded[key] = same
       reasons[key] = other.reasons[key]

@@ -50,6 +50,7 @@ extension NodeParts {
       },
       configuration: ClusterConfiguration(voters: voters, learners: []))
     (local.listenHost, local.secondHost) = (node.address, node.secondAddress)
+    local.programVersion = MeshVersion.version
     local.votersWanted = file.voters
     local.isResuming = isResuming
     local.absentHost = file.nodes.first { $0.name == node.name && $0.address != node.address }?.address

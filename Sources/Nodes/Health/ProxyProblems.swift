@@ -22,28 +22,7 @@ struct ProxyProblems: NodeComponent {
       Problem(.hostSetup, $0, remedy: "install it, and run mesh-node reload")
     }
     return filters + receivers + files + ports + libraries + serving.gatewayProblems
-      + Self.nodesWithoutUDP(in: serving.snapshot)
   }
 
   func metrics() async -> [MetricFamily] { await ResponsePolicyMetrics.families(of: node) }
-
-  /// Only those that a route of this node's gateways would lead to.
-  private static func nodesWithoutUDP(in snapshot: MeshSnapshot) -> [Problem] {
-    var services: [NodeName: Set<String>] = [:]
-    for gateway in snapshot.gateways {
-      guard case .udp(let routes) = gateway.role else { continue }
-      for index in routes.flatMap(\.destinations).compactMap(\.cluster) {
-        let cluster = snapshot.clusters.peek(index)
-        for workload in cluster.endpointsWithoutUDP.compactMap(\.workload) {
-          services[snapshot.workloads[workload].node, default: []].insert(cluster.host)
-        }
-      }
-    }
-    return services.sorted { $0.key < $1.key }.map { name, hosts in
-      Problem(
-        .settings,
-        "\(name) runs a version without UDP, so its workloads of \(hosts.sorted().joined(separator: ", ")) get no datagrams: upgrade it"
-      )
-    }
-  }
 }

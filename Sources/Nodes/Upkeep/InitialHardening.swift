@@ -20,8 +20,7 @@ struct InitialHardening {
 
   private func commit(in cluster: ClusterRuntime) async -> Bool {
     let view = cluster.view
-    guard view.raft.leader != nil, view.isTrusted(cluster.local.name), !view.control.rights.isWorker(cluster.local.name),
-      view.nodes(belowCommandVersion: Rights.commandVersion).isEmpty
+    guard view.raft.leader != nil, view.isTrusted(cluster.local.name), !view.control.rights.isWorker(cluster.local.name)
     else { return false }
     switch try? await cluster.propose(.changeRights(.harden(true))) {
     case .applied?, .unchanged?: return true

@@ -19,8 +19,6 @@ actor LastKnownState: NodeComponent {
   /// Bytes of entries that may be written before the whole state is written again.
   private var entryBytesLeft = 0
   private var keptWorkloads: [UInt8]?
-  /// Rows that were written after the copy for earlier versions would drop it.
-  private var isClosed: Bool = false
   private static let entryBytesMin = 256 << 10
 
   init(cluster: ClusterRuntime, storage: NodeStorage, clock: WallClock, remembered: ControlState?) {
@@ -69,8 +67,6 @@ actor LastKnownState: NodeComponent {
     await saveControl()
     saveWorkloads()
     await saveRows()
-    isClosed = true
-    storage.set(StoredFact.registryRows, SavedRows.bytes(of: cluster.view.registry, savedAt: clock.seconds))
   }
 
   private func saveControl() async {
@@ -104,7 +100,6 @@ actor LastKnownState: NodeComponent {
   }
 
   private func saveRows() async {
-    guard !isClosed else { return }
     await storage.keep(cluster.view.registry, wallSeconds: clock.seconds)
   }
 }

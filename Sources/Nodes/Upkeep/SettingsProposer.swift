@@ -29,7 +29,7 @@ struct SettingsProposer: NodeComponent {
     guard view.raft.leader != nil, view.isTrusted(cluster.local.name) else { return false }
     let change = view.control.settings.change(toward: file.settings, last: last)
     if change.isEmpty || cluster.isWorker { return true }
-    guard isNeeded(view), view.nodes(belowCommandVersion: change.commandVersion).isEmpty else { return false }
+    guard isNeeded(view) else { return false }
     switch try? await cluster.propose(.changeSettings(change)) {
     case .applied?: log.info("the cluster goes by these settings of \(file.path) now: \(change.words)")
     case .unchanged?: break
@@ -56,12 +56,6 @@ struct SettingsProposer: NodeComponent {
   private var note: String? {
     let view = cluster.view
     let decided = view.control.settings
-    let waiting = decided.change(toward: file.settings, last: nil)
-    let behind = waiting.isEmpty || !isNeeded(view) ? [] : view.nodesToUpgradeOrStart(forCommandVersion: waiting.commandVersion)
-    if !behind.isEmpty {
-      return "\(waiting.words) of \(file.path) holds for this node alone until these are upgraded, started or forgotten: "
-        + behind.map(\.string).joined(separator: ", ")
-    }
     // The file of a node that joined is the program's, and shows the day of its join.
     let overruled = ClusterSettings.Key.allCases.compactMap { key in
       decided[key].flatMap { $0 == file.settings[key] ?? $0 ? nil : (key, $0) }

@@ -4,8 +4,6 @@ enum CheckLimits {
   static let fileBytesMax = 1 << 20
   /// For connecting to other nodes: as long as the proxy waits.
   static let connectTimeout: Duration = .seconds(3)
-  /// For asking all other nodes for their versions, one after the other.
-  static let versionsTimeout: Duration = .seconds(10)
   /// Nodes that are tried at once, two ports each: well below the usual limit of 1,024 open files.
   static let peersAtOnce = 200
   /// A full table drops new connections of the whole host.

@@ -27,7 +27,7 @@ enum NodeChecks {
     results += movingAddresses(status, capabilities: mask) + replacedProcesses(status)
     results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results +=
-      membership(others, hasQuorum: status.consensus.leader != nil) + versions(of: others, comparedTo: status.version, client)
+      membership(others, hasQuorum: status.consensus.leader != nil) + versions(of: others, comparedTo: status.version)
     return ProblemChecks.addingMesh(to: ClusterChecks.added(to: results, client, status), client, status)
       + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
@@ -62,9 +62,10 @@ enum NodeChecks {
       why: "an upgrade has not taken effect", fix: "mesh-node reload")
   }
 
-  private static func versions(of members: [MemberInfo], comparedTo own: String, _ client: AdminClient) -> [CheckResult] {
-    client.liveNodesByVersion(among: members).sorted { ($0.key ?? "") < ($1.key ?? "") }.map { version, names -> CheckResult in
-      let list = names.joined(separator: ", ")
+  private static func versions(of members: [MemberInfo], comparedTo own: String) -> [CheckResult] {
+    let byVersion = Dictionary(grouping: members.filter { $0.state == "alive" }, by: \.version)
+    return byVersion.sorted { ($0.key ?? "") < ($1.key ?? "") }.map { version, members -> CheckResult in
+      let list = members.map(\.name).joined(separator: ", ")
       guard let version else {
         return .skipped(.peers, "the version of \(list) is unknown", fix: "run mesh-node version there")
       }

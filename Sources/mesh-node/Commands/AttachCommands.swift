@@ -148,9 +148,6 @@ extension Command {
     unit.isPersistent = unit.kind == .service && facts.leavesProcesses && request.protocol == "tcp"
     try unit.attach(options)
     var lines = ["\(unit.unit) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"]
-    if request.serviceChecks != nil {
-      (try? AdminClient(arguments))?.warnOfOlderNodes("callers there do not reach the services of --service-check")
-    }
     if request.takesCallersForLocal {
       lines.append(
         "on loopback it sees every caller as a local one; if it trusts those, attach it with --client-address caller")

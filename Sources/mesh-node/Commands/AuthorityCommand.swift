@@ -62,9 +62,5 @@ func authorityLines(_ info: AuthorityInfo) -> [String] {
   ]
   if !info.roots.isEmpty { lines.append("Root: \(info.roots.joined(separator: "; "))") }
   if !info.changing.isEmpty { lines.append("Still with other certificates: \(info.changing.joined(separator: ", "))") }
-  if !info.tooOld.isEmpty {
-    lines.append(
-      "Not in force: \(info.tooOld.joined(separator: ", ")) runs a version that knows the nodes' own authorities only")
-  }
   return lines.map(Terminal.clean)
 }

@@ -42,7 +42,6 @@ extension Command {
     if arguments.operands[0] == "add" {
       if let obstacle = FloatingAddresses.obstacle(of: block) { throw UsageError(obstacle) }
       let workers = Set((known?.workerNodes ?? []) + arguments.allValues("worker")).sorted()
-      client.warnOfOlderNodes("calls from and to these addresses there pass the mesh by")
       allowed.ranges.append(FloatingAddresses.Range(block, workerNodes: workers))
     } else if known == nil {
       throw CommandFailure("\(block) is not among the ranges; see: mesh-node floating-address list")

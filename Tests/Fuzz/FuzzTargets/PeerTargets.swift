@@ -71,8 +71,7 @@ func fuzzRegistry(_ bytes: [UInt8]) {
     promise((try? RegistryMessage(decoding: message.encoded())) == message, "others can read what is passed on")
   }
   var restarted = Registry(owner: local, incarnation: 2, seed: 1, at: .zero)
-  let restored: Void? = try? restarted.restore(registry.saved(), verify: { _, _, _ in true }, at: .zero)
-  promise(restored != nil, "rows that were taken can be saved and restored")
+  restarted.restore(registry.keysOfOthers.compactMap(registry.signedRow), verify: { _, _, _ in true }, at: .zero)
 }
 
 func fuzzProgress(_ bytes: [UInt8]) {

@@ -150,7 +150,7 @@ class Node:
 
 
 def payloads(data: Iterator[int]) -> Iterator[bytes]:
-    """Of what `Registry.saved` writes after its format."""
+    """Of what `Registry.read` reads after the format."""
     def number() -> int:
         low = next(data)
         return low if low < 128 else low - 128 + 128 * number()

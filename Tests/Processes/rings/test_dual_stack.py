@@ -14,14 +14,11 @@ FOUNDERS = ("b1", "b2", "b3")
 def mesh(mesh_node, own_host, pytestconfig):
     need_ipv6()
     earlier = pytestconfig.option.beside
-    # An earlier version knows only the first address of a node.
-    hosts = {"b1": [v4(11), v6(11)], "b2": [v4(12), v6(12)] if earlier else [v6(12), v4(12)], "b3": [v4(13)], "b4": [v6(14)]}
+    hosts = {"b1": [v4(11), v6(11)], "b2": [v6(12), v4(12)], "b3": [v4(13)], "b4": [v6(14)]}
     founders = {name: hosts[name] for name in FOUNDERS}
     with Hosts(mesh_node, hosts) as mesh:
         for node in founders:
             mesh.write_file(node, founders)
-        if earlier:
-            mesh.write_file("b3", {name: own[:1] for name, own in founders.items()})
         mesh.said("init", node="b1")
         mesh.watch_gossip("b3", [v4(11), v4(12)])
         mesh.watch_gossip("b4", [v6(11), v6(12)])

@@ -93,21 +93,6 @@ def test_nodes_that_were_away_learn_of_a_logout(site):
     eventually(lambda: [site.status("shop", gateway, site.missed) for gateway in site.gateways] == [401] * 3, "the logout is known")
 
 
-def test_an_older_node_closes_the_gateway_and_new_policies_are_refused(site, request):
-    older = request.config.getoption("--beside") or pytest.skip("left out on purpose: --beside names no version without logins")
-    site.processes["n3"].terminate()
-    site.processes["n3"].wait()
-    site.spawn("n3", [older, "start", "--config", site.cluster_file, "--node", "n3", *site.start_options])
-    assert eventually(lambda: site.status("shop", site.gateways[2]), "the older node answers", 60) == 403
-    eventually(lambda: site.is_ready("n3"), "the older node is ready", 60)
-    with pytest.raises(RuntimeError, match="a version without logins: n3"):
-        site.apply(site.provider.objects("late", "{kind: VirtualService, name: open}"))
-    site.processes["n3"].terminate()
-    site.processes["n3"].wait()
-    site.start_node("n3")
-    holds(site)
-
-
 def test_a_worker_node_serves_a_login_only_with_a_grant_for_its_namespace(site):
     token = site.json("token", "create", "--worker", "--allow", "istio-system")["token"]
     address, folder = f"{site.network}.9", pathlib.Path(site.directory, "w1")

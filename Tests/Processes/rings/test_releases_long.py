@@ -1,6 +1,5 @@
 """Canaries in their own time, with nodes that die. The cases run side by side, each on a cluster of its own; -s prints the figures."""
 
-import json
 import time
 from concurrent import futures
 
@@ -10,7 +9,7 @@ import pytest
 needs.xds_packages()
 
 from mesh import eventually
-from release_mesh import ReleaseMesh, canary, service
+from release_mesh import ReleaseMesh, service
 
 
 def prepare(mesh, manner, rate=10, nodes=("n2", "n3"), caller="n1"):
@@ -94,34 +93,7 @@ def no_leader(program, _options):
         return f"n1 stopped by itself after {seconds:.0f} s, and the next leader took the release back"
 
 
-def older_node(program, options):
-    needs.skip_if(None if options.beside else "left out on purpose: --beside names no version without releases")
-
-    class Mixed(ReleaseMesh):
-        older = {"n3": options.beside}
-
-        def start_node(self, name):
-            return self.spawn(name, [self.older.get(name, self.program), "start", "--config", self.cluster_file, "--node", name, *self.start_options])
-
-    with Mixed(program, nodes=3) as mesh:
-        since = prepare(mesh, "good", nodes=("n1", "n2"), caller="n3")
-        mesh.attempt("roles", "transfer", "configuration", "n1")
-        mesh.apply(canary("reviews", interval="10s", stepWeights=[50], metrics=[{"name": "request-success-rate", "threshold": 90}]))
-        refused = mesh.attempt("apply", "-f", "-", stdin=json.dumps(service("reviews", "v2")))
-        assert refused.returncode == 1 and "n3 knows no releases" in refused.stderr, refused.stderr
-        mesh.command("rollout", "start", "reviews", "--to", "v2")
-        waiting = mesh.attempt("rollout", "status", "reviews", "--wait", "--timeout", "25s").stdout.splitlines()[0]
-        assert "Waiting at 0 %, the version of n3 knows no releases" in waiting
-        assert set(mesh.counted("reviews", since)) == {"v1"}
-        mesh.older.clear()
-        mesh.kill("n3")
-        mesh.start_node("n3")
-        mesh.outcome("reviews", 0)
-        mesh.settles_on("reviews", "v2")
-        return waiting
-
-
-CASES = [failing_version, leader_killed_at_each_weight, no_traffic, no_leader, older_node]
+CASES = [failing_version, leader_killed_at_each_weight, no_traffic, no_leader]
 
 
 @pytest.fixture(scope="module")

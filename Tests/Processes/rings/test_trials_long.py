@@ -136,29 +136,8 @@ def a_change_without_traffic_is_not_judged(program, _):
         assert outcome(scene.try_out(STRICT, "--trial", "40s", "--trial-nodes", "n1"), 1)["reason"].startswith("not analyzed: 0 of 20")
 
 
-def an_older_node_makes_a_trial_wait(program, config):
-    older = config.getoption("--beside") or pytest.skip("left out on purpose: --beside names no version without trials")
-    with Scene(program) as scene:
-        scene.command("init")
-        for node in ("n1", "n2"):
-            scene.start_node(node)
-        scene.spawn("n3", [older, "start", "--config", scene.cluster_file, "--node", "n3", *scene.start_options])
-        eventually(lambda: all(scene.is_ready(node) for node in scene.addresses), "nodes are ready", 120)
-        eventually(lambda: scene.json("status")["members"]["alive"] == 3, "n1 knows all")
-        options = ("--trial", "5m", "--trial-nodes", "n1")
-        assert "n3 knows no trials" in outcome(scene.try_out(ALLOW_ALL, *options, "--timeout", "2s"), 1)["told"]
-        assert "earlier version" in outcome(scene.try_out(ALLOW_ALL, *options, node="n3"), 1)["told"]
-
-        apply = scene.try_out(ALLOW_ALL, *options)
-        assert apply.stderr.readline().startswith("waiting: the version of")
-        scene.kill("n3")
-        scene.start_node("n3")
-        scene.await_serving("n1")
-
-
 CASES = [nine_of_ten_nodes_never_serve_a_policy_that_denies_all, a_trial_node_goes_back_without_a_majority, denied_connections_drop_a_trial,
-         a_gateway_that_loses_its_host_drops_a_trial, the_requests_of_envoy_drop_a_trial, a_change_without_traffic_is_not_judged,
-         an_older_node_makes_a_trial_wait]
+         a_gateway_that_loses_its_host_drops_a_trial, the_requests_of_envoy_drop_a_trial, a_change_without_traffic_is_not_judged]
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.__name__)

@@ -5,7 +5,6 @@ import contextlib
 import http.client
 import json
 import os
-import re
 import selectors
 import signal
 import socket
@@ -289,36 +288,6 @@ def test_a_flow_moves_on_when_its_application_leaves(site):
         while extra.poll() is None:
             answers[ask(client)] += 1
         assert None not in answers and ask(client) in (b"near", b"far")
-
-
-def test_a_node_without_udp_gets_no_flow_and_its_application_no_request(mesh_node, pytestconfig):
-    needs.skip_if(not pytestconfig.option.beside and "left out on purpose: --beside names no earlier version")
-    with UDPMesh(mesh_node) as mixed, socket.create_server((mixed.addresses["n2"], 9007)) as stream:
-        mixed.command("init")
-        mixed.start_node("n1")
-        mixed.spawn("n2", [pytestconfig.option.beside, "start", "--config", mixed.cluster_file, "--node", "n2"])
-        eventually(lambda: mixed.is_ready("n1") and mixed.is_ready("n2"), "nodes are ready", 120)
-        mixed.run_echo("near", "n1")
-        mixed.run_echo("far", "n2")
-        mixed.apply(OBJECTS)
-
-        def explained():
-            return mixed.command("explain", "--gateway", str(BOTH), "udp://door", check=False)
-
-        eventually(lambda: explained().count(" healthy ") == 2, "both applications are known")
-        assert re.search(r"✗ .* on n2\n +left out: its node runs a version without UDP", explained())
-        assert "n2 runs a version without UDP, so its workloads of both." in " ".join(mixed.command("status", check=False).split())
-        # Its health check does not look at its socket.
-        eventually(lambda: mixed.ask(NEAR), "the near application listens")
-        assert {mixed.ask(BOTH, seconds=30) for _ in range(200)} == {b"near"} and mixed.ask(FAR) is None
-        eventually(lambda: mixed.metric("mesh_udp_dropped_total", reason="no_endpoint", destination_service="far.*"), "it is counted")
-        stream.setblocking(False)
-        with pytest.raises(BlockingIOError):
-            stream.accept()
-        mixed.kill("n2")
-        mixed.start_node("n2")
-        eventually(lambda: mixed.ask(FAR) == b"far", "the upgraded node gets flows", 120)
-        assert "without UDP" not in explained() + mixed.command("status", check=False)
 
 
 @pytest.mark.parametrize("node", ["n1", "n2"])

@@ -1,7 +1,4 @@
-"""Upgrades three nodes one by one under load, and changes the configuration while versions are mixed. Then hardens the cluster.
-
-A version that cannot reload is restarted. Its own gateway gets no clients meanwhile, as behind a load balancer.
-"""
+"""Upgrades three nodes one by one under load, and changes the configuration while versions are mixed. Then hardens the cluster."""
 
 import contextlib
 import subprocess
@@ -30,10 +27,6 @@ def settle(mesh):
     eventually(lambda: all(map(answers, mesh.addresses.values())), "all gateways answer", 60)
 
 
-def knows(program, command):
-    return subprocess.run([program, command, "--help"], capture_output=True).returncode == 0
-
-
 def harden(program, mesh, *options):
     return subprocess.run([program, "harden", *options, "--config", mesh.cluster_file, "--node", "n1"], capture_output=True, text=True)
 
@@ -49,22 +42,13 @@ def change_through_each_node(mesh):
 @pytest.mark.parametrize("node", NODES)
 def test_a_node_is_upgraded(mesh_node, mesh, node):
     """`mesh.program` stays the old one: its commands and its `run` have to work with new nodes."""
-    can_reload = knows(mesh.program, "reload")
     mesh.install(node, mesh_node)
     with contextlib.ExitStack() as loads:
         for gateway in NODES:
-            if can_reload or gateway != node:
-                loads.enter_context(Load(mesh.addresses[gateway]))
-        if can_reload:
-            mesh.json("reload", node=node)
-        else:
-            mesh.stop_node(node)
-            mesh.start_node(node)
+            loads.enter_context(Load(mesh.addresses[gateway]))
+        mesh.json("reload", node=node)
         settle(mesh)
         change_through_each_node(mesh)
-    if node != NODES[-1] and not knows(mesh.program, "harden"):
-        refusal = harden(mesh_node, mesh, "--yes")
-        assert refusal.returncode == 1 and f"{NODES[-1]} runs a version that cannot be hardened" in refusal.stderr, refusal
 
 
 @pytest.mark.step

@@ -36,8 +36,7 @@ struct IssuerRuleTests {
       try $0.issue(to: PrivateKey.generate().publicKey, identity: id, now: 1_700_000_000, lifetime: 10)
     }
     var row = NodeRow(certificates: [leaves[0].der])
-    row.authorities = AuthorityUse()
-    row.authorities?.issuers = IssuerRule.issuers(of: leaves)
+    row.authorities.issuers = IssuerRule.issuers(of: leaves)
     var registry = Registry(owner: try NodeName("n4"), incarnation: 1, seed: 1, at: .zero)
     var effects: [Registry.Effect] = []
     try registry.publish(node: row, sign: { _ in [1] }, at: .zero, into: &effects)

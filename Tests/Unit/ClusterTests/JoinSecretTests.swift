@@ -119,11 +119,10 @@ struct JoinSecretTests {
   @Test func `the secret of most nodes is the cluster's, once all of them can say so`() throws {
     let nodes = try ["n1", "n2", "n3"].map { try NodeName($0) }
     let (right, wrong) = ([UInt8](repeating: 1, count: 32), [UInt8](repeating: 2, count: 32))
-    func agreed(_ checks: [[UInt8]], founders: Int = 3, version: UInt16 = ControlState.commandVersion) -> [UInt8]? {
+    func agreed(_ checks: [[UInt8]], founders: Int = 3) -> [UInt8]? {
       var rows: [NodeName: NodeRow] = [:]
       for (node, check) in zip(nodes, checks) {
         var row = NodeRow(certificates: [])
-        row.commandVersion = version
         row.secretCheck = check
         rows[node] = row
       }
@@ -136,6 +135,5 @@ struct JoinSecretTests {
     #expect(agreed([right, wrong, []], founders: 1) == right, "a host has joined with the secret of an earlier cluster")
     #expect(agreed([right, wrong, wrong], founders: 1) == right)
     #expect(agreed([right, right]) == nil, "one has not said anything")
-    #expect(agreed([right, right, right], version: 1) == nil)
   }
 }

@@ -55,7 +55,7 @@ struct LargeStateTests {
     await close(storage)
   }
 
-  @Test func `a large snapshot stays out of the database until the node stops`() async throws {
+  @Test func `a large snapshot stays out of the database`() async throws {
     let storage = try storage()
     for index: UInt64 in [5, 9] {
       await stage(index, in: storage)
@@ -66,7 +66,6 @@ struct LargeStateTests {
     let written = try #require(FileManager.default.contents(atPath: directory.path + "/raft.db-wal"))
     #expect(written.count < state.count / 2)
     await close(storage)
-    #expect(try files().isEmpty)
     #expect(try store().load().snapshot == compaction(9).snapshot)
   }
 

@@ -74,7 +74,19 @@ struct SavedRowTests {
     try LocalStore(directory: directory.path).keep(registry, wallSeconds: 100)
     try hear("n2")
     let store = try LocalStore(directory: directory.path)
-    try store.set(StoredFact.registryRows, SavedRows.bytes(of: registry, savedAt: 150))
+    var saved = ByteWriter()
+    saved.uint64(150)
+    saved.uint8(1)
+    let owners = Dictionary(grouping: registry.keysOfOthers, by: \.owner)
+    saved.count(owners.count)
+    for keys in owners.values {
+      saved.count(keys.count)
+      for row in keys.compactMap(registry.signedRow) {
+        saved.lengthPrefixed(row.payload)
+        saved.lengthPrefixed(row.signature)
+      }
+    }
+    try store.set(StoredFact.registryRows, saved.bytes)
     #expect(try digest(of: store) == registry.digestHash)
     try hear("n3")
     try store.keep(registry, wallSeconds: 200)

@@ -20,7 +20,6 @@ struct LargeClusterTests {
     #expect(try bench.apply(add("more")) == .limit(.trustAnchors))
     #expect(bench.state.snapshot().first == 3)
     let raise = try #require(bench.state.roomForAuthorities)
-    #expect(raise.commandVersion == 6)
     _ = try bench.apply(.changeSettings(raise))
     #expect(try bench.apply(add("more")) == .applied(revision: .zero))
     #expect(bench.state.settings.authoritiesMax == 4_096 && bench.state.roomForAuthorities == nil)

@@ -66,11 +66,12 @@ import Testing
     var other = try Self.empty()
     _ = other.merge(try Self.owner("a", workloads: ["details", "reviews"]).1, verify: Cluster.verify, at: .zero)
     var restarted = try Self.empty()
-    try restarted.restore(other.saved(), verify: Cluster.verify, at: .zero)
+    let saved = other.keysOfOthers.compactMap(other.signedRow)
+    restarted.restore(saved, verify: Cluster.verify, at: .zero)
     #expect(restarted.digestHash == registry.digestHash && restarted.digestHash == other.digestHash)
     #expect(restarted.workloads(live: []).map(\.row.name.string) == ["details", "reviews"])
     var distrustful = try Self.empty()
-    try distrustful.restore(other.saved(), verify: { _, _, _ in false }, at: .zero)
+    distrustful.restore(saved, verify: { _, _, _ in false }, at: .zero)
     #expect(distrustful.rowCount == 0)
   }
 
@@ -89,17 +90,25 @@ import Testing
     #expect(registry.nextDeadline - now >= base / 2 && registry.nextDeadline - now <= base * 5 / 4)
   }
 
-  @Test func `a node's own rows are not saved, and bytes cut short restore what came before`() throws {
-    let (registry, rows) = try Self.owner("a", workloads: ["details", "reviews"])
-    var same = Registry(owner: try NodeName("a"), incarnation: 9, seed: 3, at: .zero)
-    try same.restore(registry.saved(), verify: Cluster.verify, at: .zero)
-    #expect(same.rowCount == 0)
-    var other = try Self.empty()
-    _ = other.merge(rows, verify: Cluster.verify, at: .zero)
-    let saved = other.saved()
-    for count in saved.indices {
-      var cut = try Self.empty()
-      #expect(throws: ByteError.self) { try cut.restore(Array(saved.prefix(count)), verify: Cluster.verify, at: .zero) }
+  @Test func `a node's own rows are not saved`() throws {
+    let (registry, _) = try Self.owner("a", workloads: ["details", "reviews"])
+    #expect(registry.keysOfOthers.isEmpty)
+  }
+
+  @Test func `saved bytes that are cut short give the rows before the cut`() throws {
+    let (_, rows) = try Self.owner("a", workloads: ["details", "reviews"])
+    var saved = ByteWriter()
+    saved.uint8(1)
+    saved.count(1)
+    saved.count(rows.count)
+    for row in rows {
+      saved.lengthPrefixed(row.payload)
+      saved.lengthPrefixed(row.signature)
+    }
+    for count in saved.bytes.indices {
+      var read: [SignedRow] = []
+      #expect(throws: ByteError.self) { try Registry.read(saved: Array(saved.bytes.prefix(count)), into: &read) }
+      #expect(rows.starts(with: read))
     }
   }
 

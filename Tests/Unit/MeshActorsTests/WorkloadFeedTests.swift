@@ -33,10 +33,9 @@ import Testing
       if index != 0 { _ = registries[0].merge(rows, verify: { _, _, _ in true }, at: .zero) }
     }
 
-    mutating func publish(node index: Int, port: UInt16, commandVersion: UInt16 = 6) throws {
+    mutating func publish(node index: Int, port: UInt16) throws {
       try change(index) { registry, effects in
-        var row = NodeRow(certificates: [[1]], meshPort: port, revisionServed: registry.changeMark)
-        row.commandVersion = commandVersion
+        let row = NodeRow(certificates: [[1]], meshPort: port, revisionServed: registry.changeMark)
         try registry.publish(node: row, sign: { _ in [1] }, at: .zero, into: &effects)
       }
     }
@@ -99,18 +98,6 @@ import Testing
     #expect(held.looked == 0)
   }
 
-  @Test func `workloads take UDP while their node's version does`() throws {
-    var mesh = try Mesh()
-    try mesh.publish("a", on: 1, health: .healthy)
-    var feed = WorkloadFeed(local: try NodeName("n1"))
-    var held = Held()
-    for version: UInt16 in [5, 6, 5, 7] {
-      try mesh.publish(node: 1, port: 15008, commandVersion: version)
-      held.take(feed.change(to: mesh.followed, in: mesh.surroundings))
-      #expect(held.records["default/a@n2"]?.nodeTakesUDP == (version > 5))
-    }
-  }
-
   @Test func `a reader that lags too far reads everything`() throws {
     var mesh = try Mesh()
     try mesh.publish("a", on: 1, health: .healthy)
@@ -144,7 +131,7 @@ import Testing
         switch random.below(8) {
         case 0: try mesh.withdraw(name, on: index)
         case 1:
-          try mesh.publish(node: index, port: 15008 + UInt16(random.below(2)), commandVersion: 5 + UInt16(random.below(2)))
+          try mesh.publish(node: index, port: 15008 + UInt16(random.below(2)))
         case 2: mesh.surround { if $0.live.remove(node) == nil { $0.live.insert(node) } }
         case 3: mesh.surround { $0.addresses[node] = "10.0.\(index).\(random.below(2))" }
         case 4:

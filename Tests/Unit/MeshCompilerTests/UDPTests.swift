@@ -22,9 +22,9 @@ import Testing
     spec: {ports: [{name: web, port: 80, targetPort: 8080}, {name: names, port: 53, targetPort: 5353, protocol: UDP}]}
     """
 
-  private static func compile(port: UInt16, beside others: [WorkloadRecord] = []) throws -> MeshSnapshot {
+  private static func compile(port: UInt16) throws -> MeshSnapshot {
     let gateway = try Fixture.workload(nil, namespace: "istio-system", labels: ["istio": "ingressgateway"], isGateway: true)
-    return try Fixture.compile(objects, [gateway, try Fixture.workload("dns", port: port)] + others).snapshot
+    return try Fixture.compile(objects, [gateway, try Fixture.workload("dns", port: port)]).snapshot
   }
 
   @Test func `a route leads only to UDP ports, at a listener beside that of TCP`() throws {
@@ -35,18 +35,6 @@ import Testing
     #expect(clusters.map { $0?.name } == ["outbound|53/udp||dns.default.svc.cluster.local", nil])
     #expect(clusters[0]?.endpoints.map { $0.mesh?.serverName } == ["udp-5353.dns-v1.default.workload.mesh"])
     #expect(snapshot.localWorkloads.flatMap(\.udpServices.keys) == [5353])
-  }
-
-  @Test func `the endpoints of a node without UDP are left out`() throws {
-    var older = try Fixture.workload("dns", "v2", node: "n2", port: 5353)
-    older.nodeTakesUDP = false
-    let snapshot = try Self.compile(port: 5353, beside: [older, try Fixture.workload("dns", "v3", node: "n3", port: 5353)])
-    let cluster = try #require(snapshot.cluster("outbound|53/udp||dns.default.svc.cluster.local"))
-    func nodes(_ endpoints: [Endpoint]) -> [String] {
-      endpoints.compactMap(\.workload).map { snapshot.workloads[$0].node.string }.sorted()
-    }
-    #expect(nodes(cluster.endpoints) == ["n1", "n3"])
-    #expect(nodes(cluster.endpointsWithoutUDP) == ["n2"])
   }
 
   @Test func `a workload takes no datagrams at a port that no Service declares as UDP`() throws {

@@ -83,12 +83,8 @@ import Testing
     #expect(run.record.weight == 20 && run.message.hasPrefix("no counts from n2"))
   }
 
-  @Test func `older nodes and suspend hold it back`() throws {
+  @Test func `suspend holds it back`() throws {
     var run = Run()
-    run.facts.olderNodes = ["n3"]
-    try run.pass(10)
-    #expect(run.record.weight == 0 && run.message.contains("n3"))
-    run.facts.olderNodes = []
     try run.pass(1)
     run.plan.isSuspended = true
     try run.pass(10)

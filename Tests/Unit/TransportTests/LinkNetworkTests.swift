@@ -155,6 +155,24 @@ import Testing
     await host.stop()
   }
 
+  @Test func `a refused process stays out, and the node's next process is let in`() async throws {
+    let host = try LinkNode("a", try Credentials("a").link())
+    let first = try LinkNode("b", incarnation: 1, try Credentials("b").link())
+    first.network.setPeers([host.name: host.address])
+    _ = try await host.log.up("b")
+    let link = try #require(host.network.link(to: first.name))
+    host.network.refuseProcess(of: LinkPeer(node: first.name, link: link), LinkDenial(.versionMismatch, "upgrade b"))
+    let (code, words) = try await first.log.refusal(byPeer: true)
+    #expect(code == .versionMismatch)
+    #expect(words.hasSuffix("refused this node: upgrade b"))
+    await first.stop()
+    let next = try LinkNode("b", incarnation: 2, try Credentials("b").link())
+    next.network.setPeers([host.name: host.address])
+    _ = try await next.log.up("a")
+    await next.stop()
+    await host.stop()
+  }
+
   @Test("a node may come back with a clock that is behind the one it had") func clockBehind() async throws {
     let host = try LinkNode("a", try Credentials("a").link())
     func caller(_ incarnation: UInt64) throws -> LinkNode {

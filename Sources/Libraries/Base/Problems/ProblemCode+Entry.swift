@@ -36,7 +36,7 @@ extension Problem.Code {
         advice: "Start it. If it is gone for good, run `mesh-node forget NODE`.")
     case .nodeRefused:
       Entry(
-        .error, "A node runs and is refused: it is a copy or a former voter, or has a wrong secret, CA or clock.",
+        .error, "A node runs and is refused: it is a copy or a former voter, or has a wrong secret, CA, clock or version.",
         advice: "Follow the message. See [copies and snapshots](../operations.md#copies-and-snapshots).")
     case .nodeLagging:
       Entry(
@@ -256,7 +256,7 @@ extension Problem.Code {
         advice: "See `mesh-node analyze`.")
     case .settings:
       Entry(
-        .info, "The cluster file differs from what is in force, or a feature waits for an upgrade.",
+        .info, "The cluster file differs from what is in force.",
         advice: "Follow the message.")
     case .missingPrivileges:
       Entry(.info, "The node lacks the capabilities for a moving address.", advice: "See `mesh-node check`.")

@@ -5,7 +5,7 @@ import Transport
 
 /// Which cluster this is, and which join secret it has.
 extension ClusterCore {
-  /// On the node that leads: gives the cluster its identity, once every node can apply that.
+  /// On the node that leads: gives the cluster its identity, once every node has said which join secret it has.
   func identifyCluster() {
     let state = raft.state
     guard raft.isLeader, let id = state.pendingID else { return }
@@ -47,14 +47,14 @@ extension ClusterCore {
 }
 
 enum IdentityRule {
-  /// The check of the join secret that most founders have. Nil while a node is not known to apply what is said with it, or while it is
+  /// The check of the join secret that most founders have. Nil while a node has no registry entry, or while it is
   /// not clear whose secret is wrong.
   ///
   /// - Parameter founders: a node that has joined by token is none, as its host may have the secret of an earlier cluster.
   static func agreedSecret(of nodes: Set<NodeName>, founders: Set<NodeName>, _ rows: [NodeName: NodeRow]) -> [UInt8]? {
     var counts: [[UInt8]: Int] = [:]
     for node in nodes {
-      guard let row = rows[node], row.commandVersion >= ControlState.identityCommandVersion else { return nil }
+      guard let row = rows[node] else { return nil }
       if founders.contains(node), row.secretCheck.count == SecretMark.checkBytes { counts[row.secretCheck, default: 0] += 1 }
     }
     let all = counts.values.reduce(0, +)
@@ -63,14 +63,6 @@ enum IdentityRule {
 }
 
 extension ClusterView {
-  /// Nodes that are not known to apply commands of a version.
-  public func nodes(belowCommandVersion version: UInt16) -> [NodeName] {
-    var all = control.trust.nodes.union(control.configuration.members).union(aliveNodes)
-    // A worker node has joined with that version, whatever its row says.
-    if version <= Rights.commandVersion { all.subtract(control.rights.workers.keys) }
-    return all.subtracting(registry.nodes.filter { $0.row.commandVersion >= version }.map(\.owner)).sorted()
-  }
-
   /// Live nodes that say they have another join secret than the one with that check.
   public func nodesWithAnotherSecret(than check: [UInt8]) -> [NodeName] {
     let live = Set(members.filter(\.state.isLive).map(\.name)).subtracting(control.rights.workers.keys)

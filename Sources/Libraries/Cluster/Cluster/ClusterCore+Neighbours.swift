@@ -7,9 +7,8 @@ extension ClusterCore {
   /// Whether the choice has changed.
   @discardableResult
   func chooseNeighbours(among live: [NodeName]) -> Bool {
-    hasOlderMembers = olderNodes.contains { membership.member($0)?.state.isLive == true }
     // Nobody can dial a node behind NAT when there is something to ask it.
-    let keepsAll: Bool = hasOlderMembers || !nodeRow.unreachableFrom.isEmpty
+    let keepsAll = !nodeRow.unreachableFrom.isEmpty
     let chosen: Neighbourhood? =
       keepsAll ? nil : Neighbourhood(of: local.name, live: live, known: peers.names, voters: raftStatus.configuration.voters)
     let isNew: Bool = chosen != peers.neighbourhood

@@ -31,11 +31,9 @@ extension ClusterCore {
     progress.tell(liveVoters)
     if before != own { progressChanged() }
     guard own != written, needsProgressInRow, !exchange(&isRowDue, with: true) else { return }
-    // Every node verifies the row of every other: these must not come at once. A new authority waits for the trust bundle's version.
-    let isAwaited: Bool = hasOlderMembers && own.trustBundleVersion != written.trustBundleVersion
+    // Every node verifies the row of every other: these must not come at once.
     let spread: Duration = ClusterLimits.rowSpreadPerMember * membership.liveCount
-    let delay: Duration =
-      isAwaited ? .zero : ClusterLimits.rowDelay + max(ClusterLimits.rowDelay, spread) * Double.random(in: 0...1)
+    let delay = ClusterLimits.rowDelay + max(ClusterLimits.rowDelay, spread) * Double.random(in: 0...1)
     loop.schedule(after: delay) { [weak self] in
       guard let self, !isStopped else { return }
       isRowDue = false
@@ -43,9 +41,9 @@ extension ClusterCore {
     }
   }
 
-  /// Nodes of earlier versions read only rows, and where no voter lives nobody keeps the table.
+  /// Where no voter lives, nobody keeps the table.
   private var needsProgressInRow: Bool {
-    hasOlderMembers || (liveVoters.isEmpty && !raftStatus.configuration.isVoter(local.name) && membership.liveCount > 1)
+    liveVoters.isEmpty && !raftStatus.configuration.isVoter(local.name) && membership.liveCount > 1
   }
 
   /// Besides this node; the leader first.
@@ -72,7 +70,7 @@ extension ClusterCore {
   nonisolated(nonsending) func fetchProgress() async -> [NodeName: NodeProgress] {
     reportProgress()
     if !raftStatus.configuration.isVoter(local.name) {
-      for voter in liveVoters.prefix(ClusterLimits.progressSourcesMax) where !isOlder(voter) {
+      for voter in liveVoters.prefix(ClusterLimits.progressSourcesMax) {
         let isAnswered: Bool = await withCheckedContinuation { continuation in
           progress.fetch(from: voter) { continuation.resume(returning: $0) }
         }
@@ -84,15 +82,5 @@ extension ClusterCore {
 
   func knownProgress(of node: NodeName) -> NodeProgress? {
     registry.registry.progress(of: node, reported: progress.table[node])
-  }
-
-  func isOlder(_ node: NodeName) -> Bool { registry.registry.isOlder(node) }
-}
-
-extension Registry {
-  /// Whether the node's row shows a version that keeps links to all nodes, reads their progress in rows, and relays nothing.
-  public func isOlder(_ node: NodeName) -> Bool {
-    guard case .node(let row)? = row(.node(node))?.content else { return false }
-    return row.commandVersion < MeshRecords.commandVersion
   }
 }

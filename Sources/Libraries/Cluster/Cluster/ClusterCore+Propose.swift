@@ -97,7 +97,7 @@ extension ClusterCore {
 /// What the leader did with a command.
 public struct LeaderReply: Sendable {
   public let outcome: Outcome
-  /// How far this node has to apply the log to see that. nil where it leads itself, and from a leader of version 0.2.
+  /// How far this node has to apply the log to see that. nil where it leads itself.
   public let applied: LogIndex?
 
   public init(_ outcome: Outcome, applied: LogIndex?) { (self.outcome, self.applied) = (outcome, applied) }

@@ -41,10 +41,6 @@ final class ClusterCore: TurnHandler {
   private(set) lazy var peerUpdates: Throttle = Throttle(on: loop)
   var isReporting = false
   var isRowDue: Bool = false
-  /// By their rows.
-  private(set) lazy var olderNodes: Set<NodeName> = Set(registry.registry.ownersWithRows.filter(isOlder))
-  /// Some live member is of an earlier version.
-  var hasOlderMembers: Bool = false
   /// Looks of `keepHouse` since anything has changed.
   var quietLooks: Int = 0
   private var leaveWaiters: [CheckedContinuation<Void, Never>] = []
@@ -67,7 +63,7 @@ final class ClusterCore: TurnHandler {
   var foreignNodes: Set<NodeName> = []
   var standing: Standing
   var refusals: Refusals = Refusals()
-  /// Nodes of version 0.3, whose frames carry no generation.
+  /// Nodes of version 0.3, whose frames carry no generation. This goes in 0.5.0.
   var nodesWithoutRollCall: Set<NodeName> = []
   var newcomers = Newcomers()
   var authorityKey: PrivateKey?
@@ -94,7 +90,7 @@ final class ClusterCore: TurnHandler {
     nodeRow = NodeRow(
       certificates: identity.chain.map(\.der), meshPort: local.meshPort, trustBundleVersion: trust.version)
     nodeRow.commandVersion = ControlState.commandVersion
-    nodeRow.authorities = AuthorityUse()
+    nodeRow.programVersion = local.programVersion
     raft = try RaftDriver(
       loop: loop, local: local.name, cluster: ClusterTag(clusterName: local.cluster.string), configuration: local.configuration,
       storage: storage, seed: seeds.next(), outputs: outputs.raftOutputs)
@@ -294,9 +290,6 @@ final class ClusterCore: TurnHandler {
 
   func registryChanged(_ changes: [RowChange]) {
     registryVersion &+= 1
-    for key in changes.compactMap({ ($0.new ?? $0.old)?.key }) where key.kind == .node {
-      if isOlder(key.owner) { olderNodes.insert(key.owner) } else { olderNodes.remove(key.owner) }
-    }
     rowsChanged(changes)
     auditUngranted(changes)
     let areArrivals: Bool = changes.allSatisfy { UpdateBatching.mayWait(rowFrom: $0.old, to: $0.new, at: local.name) }

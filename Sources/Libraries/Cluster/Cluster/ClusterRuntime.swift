@@ -125,7 +125,7 @@ public actor ClusterRuntime {
   public func proposeAndCatchUp(_ command: ControlCommand, within limit: Duration) async throws -> Outcome {
     let deadline = ContinuousClock.now + limit
     let reply = try await core.propose(command, deadline: deadline)
-    if let applied = reply.applied { try await core.catchUp(to: applied, deadline: deadline) }
+    try await core.catchUp(to: reply.applied ?? .zero, deadline: deadline)
     return reply.outcome
   }
 
@@ -255,6 +255,7 @@ public struct ClusterLocal: Sendable {
   public var hasJoined: Bool { configuration.voters.isEmpty }
   /// The other nodes that the cluster file makes members.
   public var listed: [Seed] { hasJoined ? [] : seeds }
+  public var programVersion: String?
   /// Voters that the cluster should have: 1, 3, 5 or 7.
   public var votersWanted = 3
   /// The process continues another, whose workloads stay published until `ClusterRuntime.dropPreviousRows`.

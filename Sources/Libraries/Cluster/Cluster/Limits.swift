@@ -32,8 +32,6 @@ public enum ClusterLimits {
   static let leaderPoll: Duration = .milliseconds(15)
   /// How long a live member may be without a row before nobody waits for its trust: many times what a first exchange takes.
   static let rowTimeout: Duration = .seconds(10)
-  /// How long a command waits for the entry that tells a live node's version: well within the time that clients wait for an answer.
-  static let versionTimeout: Duration = .seconds(5)
   /// From a node's start until it shows a member that it has not heard of as dead: hosts that boot together come within it.
   static let unheardTime: Duration = .seconds(30)
   /// A timer this late means that the process was stopped: its registry may be far behind.

@@ -13,7 +13,7 @@ public enum LinkRefusal {
   public static func advised(_ event: LinkEvent, isWorker: Bool) -> LinkEvent {
     guard case .refused(let code, let byPeer, let node, let address, var text) = event else { return event }
     let (command, options) = ("mesh-node token create", "--worker --allow NAMESPACE")
-    // The wire has one code for all reasons to decline a node, and earlier versions cannot read another.
+    // The wire has one code for all reasons to decline a node, and 0.3.0 cannot read another.
     let lacksSecret =
       [.joinSecretMissing, .joinSecretMismatch].contains(code) || code == .declined && text.contains("copy the join secret")
     if byPeer, isWorker, lacksSecret {

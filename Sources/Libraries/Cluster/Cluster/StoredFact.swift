@@ -8,8 +8,8 @@ public enum StoredFact {
   public static let controlState = "control-state"
   /// There once the node has left for good: it stays out until somebody says otherwise.
   public static let departure = "departure"
-  /// All registry rows in one value, as earlier versions keep them. Written for those when the node stops, and dropped when `RowStore`
-  /// is next written: so where it exists, it is the newer of the two.
+  /// All registry rows in one value, which versions up to 0.3.0 write when they stop. It is dropped when `RowStore` is next written,
+  /// so where it exists, it is the newer of the two.
   public static let registryRows = "registry-rows"
   /// Where the other members were last seen.
   static let addressBook = "address-book"

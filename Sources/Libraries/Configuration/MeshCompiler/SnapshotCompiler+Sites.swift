@@ -88,7 +88,7 @@ extension ImportedService {
         meshAddress: SiteRoute.dummyAddress, meshPort: 0, ports: ports, locality: Locality(parsing: workload.locality),
         weight: workload.weight, health: workload.health == .healthy && !site.isReachable ? .unreachable : workload.health)
       record.labels[RemoteSite.label] = site.name.string
-      (record.site, record.nodeTakesUDP) = (site, false)
+      record.site = site
       return record
     }
   }

@@ -24,7 +24,6 @@ struct WorkloadStore {
           identity: identity)
         mesh.site = record.site.map { SiteRoute(site: $0.name, node: record.node, serverName: mesh.serverName) }
         mesh.isOfNode = own == nil && record.site == nil
-        mesh.nodeTakesUDP = record.nodeTakesUDP
         mesh.isLegacyHTTP = LegacyHTTP.isSet(in: record.labels)
         return Endpoint.Place(
           key: record.endpointKey(port: port.port), address: address,

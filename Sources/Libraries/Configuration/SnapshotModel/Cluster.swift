@@ -29,8 +29,6 @@ public struct Cluster: Sendable {
   public var resolvesRequestedName = false
   /// Its port is one of the service's `udpPorts`.
   public var isUDP = false
-  /// Left out of `endpoints`, as their nodes run a version without UDP.
-  public var endpointsWithoutUDP: [Endpoint] = []
   /// Set while a canary gets a share of its requests.
   public var release: ReleaseSplit?
 

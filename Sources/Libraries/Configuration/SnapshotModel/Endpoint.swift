@@ -99,7 +99,6 @@ public struct Endpoint: Sendable, Hashable {
     public var isLegacyHTTP = false
     /// False where the workload's own Envoy or gRPC listens there, or nobody does, as the way leads through borders.
     public var isOfNode = true
-    public var nodeTakesUDP = true
     public var site: SiteRoute?
 
     public static func serverName(port: UInt16, workload: String, namespace: String) -> String {

@@ -20,8 +20,6 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var floatingAddresses: [String] = []
   /// Further services that it belongs to, each with whether its check passes.
   public var checkedServices: [String: Bool] = [:]
-  /// False where the owning node runs a version without UDP.
-  public var nodeTakesUDP = true
   public var ports: [Port]
   public var locality: Locality
   public var weight: UInt32

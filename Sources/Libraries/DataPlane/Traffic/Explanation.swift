@@ -88,8 +88,6 @@ public struct Explanation: Hashable, Sendable, Codable {
     public var isEligible: Bool
     /// True for a `LegacyHTTP` workload, else nil.
     public var isLegacyHTTP: Bool?
-    /// True where a flow cannot go to it, as its node runs a version without UDP; else nil.
-    public var lacksUDP: Bool?
     /// Nil in this site.
     public var site: String?
   }
@@ -296,8 +294,7 @@ extension Explanation {
 extension Explanation.ClusterView {
   init(_ cluster: Cluster, _ snapshot: MeshSnapshot) {
     let anyHealthy = cluster.endpoints.contains { $0.health == .healthy }
-    let all = cluster.endpoints + cluster.endpointsWithoutUDP
-    let shown = all.prefix(TrafficLimits.explainedEndpointsMax)
+    let shown = cluster.endpoints.prefix(TrafficLimits.explainedEndpointsMax)
     self.init(
       name: cluster.name, loadBalancer: cluster.loadBalancer.algorithm.word, tls: cluster.tls.word,
       destinationRule: cluster.destinationRule,
@@ -305,15 +302,13 @@ extension Explanation.ClusterView {
         let facts = endpoint.workload.flatMap {
           snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0] : nil
         }
-        let lacksUDP = cluster.isUDP && endpoint.mesh?.nodeTakesUDP == false
         return Explanation.EndpointView(
           address: AddressForm.hostPort(endpoint.address, endpoint.port), workload: facts.map { "\($0.namespace)/\($0.name)" },
           node: facts?.shownNode, locality: endpoint.locality.description, priority: endpoint.priority,
           weight: endpoint.weight, health: endpoint.health,
-          isEligible: !lacksUDP && (endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable),
-          isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil, lacksUDP: lacksUDP ? true : nil,
-          site: facts?.site?.string)
-      }, endpointsNotShown: all.count - shown.count, canaryWeight: cluster.release?.weight,
+          isEligible: endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable,
+          isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil, site: facts?.site?.string)
+      }, endpointsNotShown: cluster.endpoints.count - shown.count, canaryWeight: cluster.release?.weight,
       canary: cluster.release?.canaryName, isOriginalDestination: cluster.discovery == .originalDestination ? true : nil)
   }
 

@@ -1,7 +1,5 @@
 /// The limits of sites, and of what they tell each other.
 public enum SiteLimits {
-  /// The `ControlState.commandVersion` of nodes that know sites.
-  public static let commandVersion: UInt16 = 7
   /// Every node keeps the CAs of all sites, and the log has a record for each.
   public static let sitesMax: Int = 16
   /// Each takes a row of every border.

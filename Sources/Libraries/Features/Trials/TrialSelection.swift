@@ -59,7 +59,7 @@ public struct TrialSelection: Sendable {
     return chosen
   }
 
-  /// Takes the node with the most pairs that are still open, again and again. An earlier version does not say which pairs it has.
+  /// Takes the node with the most pairs that are still open, again and again.
   private static func cover(_ answers: [NodeName: TrialAnswer], preferring nodes: [NodeName]) -> Set<NodeName> {
     var most: [TrialPair: UInt64] = [:]
     for count in answers.values.flatMap({ $0.pairs ?? [] }) {
@@ -69,7 +69,7 @@ public struct TrialSelection: Sendable {
     var open = nodes.map { node in
       Set((answers[node]?.pairs ?? []).filter { $0.tally.requests >= (most[$0.pair] ?? 0) / 4 }.map(\.pair))
     }
-    var chosen = Set(nodes.filter { answers[$0]?.pairs == nil }.prefix(TrialLimits.nodesMax))
+    var chosen: Set<NodeName> = []
     while chosen.count < TrialLimits.nodesMax, let best = open.indices.max(by: { open[$0].count < open[$1].count }),
       case let taken = open[best], !taken.isEmpty
     {

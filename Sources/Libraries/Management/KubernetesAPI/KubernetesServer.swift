@@ -204,7 +204,6 @@ extension StatusError {
     switch error.code {
     case .tooLarge: self = StatusError(.tooLarge, error.message)
     case .timeout: self = StatusError(.timeout, error.message)
-    case .unknownTarget: self = StatusError(.unavailable, "the leader runs a version without the Kubernetes API; upgrade it")
     default: self = StatusError(.unavailable, error.message)
     }
   }

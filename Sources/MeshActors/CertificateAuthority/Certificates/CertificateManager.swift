@@ -363,7 +363,6 @@ public actor CertificateManager {
       }
       await once("\(key)") { await self.renewWorkload(key) }
     }
-    // Last: nodes of earlier versions see it in the node's row, and take it for a sign that all are renewed.
     guard isDue(Self.nodeName, node.chain, at: now) || node.hasLapsed && source.standsIn else { return }
     await once(Self.nodeName) { await self.renewNode(byItself: source.standsIn) }
   }

@@ -132,10 +132,8 @@ public struct CertificateRecords: Sendable {
     if gatewayKinds(for: certificate).isEmpty {
       return "no Gateway or Ingress opens a port for the authority: add a listener on port 80"
     }
-    let nodes = view.gatewayNodes(for: certificate)
-    if nodes.isEmpty { return "no gateway runs that could answer the authority; see: mesh-node gateway list" }
-    let older = view.nodes(belowCommandVersion: MeshRecords.commandVersion).filter(nodes.contains)
-    return older.first.map { "the gateway of \($0) is of a version that answers no challenge: upgrade it" }
+    guard view.gatewayNodes(for: certificate).isEmpty else { return nil }
+    return "no gateway runs that could answer the authority; see: mesh-node gateway list"
   }
 }
 

@@ -57,13 +57,7 @@ public struct CertificateReports: Sendable {
   }
 
   /// Why nobody orders.
-  private var standstill: String? {
-    if !view.quorum.isReachable { return "nothing is ordered without a quorum" }
-    guard let holder = view.control.roles[.certificateAuthority].holder,
-      view.nodesToUpgradeOrStart(forCommandVersion: MeshRecords.commandVersion).contains(holder)
-    else { return nil }
-    return "\(holder) holds the role certificate-authority, and its version orders no certificates: upgrade it"
-  }
+  private var standstill: String? { view.quorum.isReachable ? nil : "nothing is ordered without a quorum" }
 
   private func report(of key: ObjectKey) -> CertificateReport? {
     guard let certificate = ledger.plan.certificates[key] else { return nil }

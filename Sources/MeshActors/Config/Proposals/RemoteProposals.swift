@@ -22,13 +22,7 @@ public final class RemoteProposals: Sendable {
     { command, leader, deadline in
       try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
         let actor = try ConfigActor.on(leader, using: system)
-        if let person = Asker.current?() {
-          do { return try await actor.propose(command.encoded(), for: person).decoded } catch let error as MeshError
-            where error.code == .unknownTarget
-          {
-            // The leader is of an earlier version, and takes no person.
-          }
-        }
+        if let person = Asker.current?() { return try await actor.propose(command.encoded(), for: person).decoded }
         return try await actor.propose(command.encoded()).decoded
       }
     }

@@ -19,10 +19,10 @@ struct CanaryAdmission {
   ///   - workloads: those of a namespace.
   init(
     _ decided: ConfigurationDecision, of change: ConfigChange, on control: ControlState, at now: UInt64,
-    workloads: @escaping (String) -> [WorkloadRecord], view: () -> ClusterView
+    workloads: @escaping (String) -> [WorkloadRecord]
   ) {
     (decision, auxiliary, self.control) = (decided, change.auxiliary, control)
-    admitCanaries(view)
+    admitCanaries()
     var selectors = SelectorChanges(decided, on: control, workloads: workloads)
     for put in decided.puts where put.key.isOf(.service) && decided.reply.isAccepted {
       follow(put, of: change, at: now, &selectors)
@@ -53,7 +53,7 @@ struct CanaryAdmission {
     findings += selectors.findings(of: service, selecting: selector, release)
   }
 
-  private mutating func admitCanaries(_ view: () -> ClusterView) {
+  private mutating func admitCanaries() {
     let decided = decision
     let canaries = decided.puts.filter { $0.key.isOf(.canary) }
     let hasRecords = !control.auxiliary.mesh[ReleaseRecord.kind].isEmpty
@@ -76,7 +76,6 @@ struct CanaryAdmission {
       owners[service] = canary.name
     }
     for record in ended where owners[record.service] == nil { remove(record) }
-    for put in decided.puts where put.key.isOf(.service) { guardSelector(put, view) }
   }
 
   /// - Parameter former: of a Canary that this one replaces.
@@ -116,22 +115,6 @@ struct CanaryAdmission {
         hint: isImplied
           ? "stop the version that should get none"
           : "let the Service select \(record.release.phase == .succeeded ? new : old) again"))
-  }
-
-  /// An older node would send all its requests to the new selector at once.
-  private mutating func guardSelector(_ put: ObjectPut, _ view: () -> ClusterView) {
-    let service = ObjectKey(kind: .service, namespace: put.key.namespace, name: put.key.name)
-    let key = ReleaseRecord.key(of: service)
-    let written = auxiliary?.puts.first { $0.key == key }.flatMap { try? Release(decoding: $0.bytes) }
-    guard auxiliary?.deletes.contains(key) != true, let release = written ?? ReleaseRecord(of: service, in: control)?.release,
-      !release.primary.isEmpty, let selector = put.spec?.selector, selector != release.primary, selector != release.written
-    else { return }
-    let older = view().liveOlderNodes.map(\.string)
-    guard !older.isEmpty else { return }
-    refuse(
-      service.description,
-      "the version of \(older.joined(separator: ", ")) knows no releases, and would send all requests to the new selector",
-      hint: "upgrade first, or use mesh-node rollout start, which waits for that")
   }
 
   /// After the change.

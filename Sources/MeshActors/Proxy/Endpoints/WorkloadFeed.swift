@@ -26,22 +26,11 @@ struct WorkloadFeed {
     case some(gone: [String], put: [WorkloadRecord])
   }
 
-  /// What a node's own row says of the way to its workloads.
-  private struct MeshPort: Equatable {
-    /// The first `ControlState.commandVersion` whose nodes take flows.
-    private static let udpVersion: UInt16 = 6
-
-    let number: UInt16
-    let takesUDP: Bool
-
-    init(_ row: NodeRow) { (number, takesUDP) = (row.meshPort, row.commandVersion >= Self.udpVersion) }
-  }
-
   private let local: NodeName
   private let translation: (dialled: String, own: String)?
   private var mark: UInt64?
   private var surroundings = Surroundings()
-  private var meshPorts: [NodeName: MeshPort] = [:]
+  private var meshPorts: [NodeName: UInt16] = [:]
 
   init(local: NodeName, translation: (dialled: String, own: String)? = nil) {
     (self.local, self.translation) = (local, translation)
@@ -53,7 +42,7 @@ struct WorkloadFeed {
     surroundings = new
     defer { mark = registry.changeMark }
     guard let mark, let changed = registry.keysChanged(since: mark) else {
-      meshPorts = Dictionary(registry.nodes.map { ($0.owner, MeshPort($0.row)) }) { first, _ in first }
+      meshPorts = Dictionary(registry.nodes.map { ($0.owner, $0.row.meshPort) }) { first, _ in first }
       return .everything(registry.workloads(live: new.live).map { record($0) })
     }
     var keys = changed.filter { $0.kind == .workload }
@@ -80,8 +69,8 @@ struct WorkloadFeed {
     if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified { owners.insert(local) }
     // A node row is written often; what it says of its port hardly ever changes.
     for key in changed where key.kind == .node {
-      var port: MeshPort?
-      if case .node(let row)? = registry.row(key)?.content { port = MeshPort(row) }
+      var port: UInt16?
+      if case .node(let row)? = registry.row(key)?.content { port = row.meshPort }
       if meshPorts[key.owner] != port { owners.insert(key.owner) }
       meshPorts[key.owner] = port
     }
@@ -104,7 +93,6 @@ struct WorkloadFeed {
       record.nodeAddresses = record.nodeAddresses.map { $0 == dialled ? own : $0 }
       if record.address == dialled { record.address = own }
     }
-    record.nodeTakesUDP = placed.owner == local || meshPorts[placed.owner]?.takesUDP == true
     // Calls within a node need no certificate: they still try a workload that has lost its own, when nothing better is left.
     let account = AccountKey(namespace: placed.row.namespace, serviceAccount: placed.row.serviceAccount)
     if placed.owner == local, record.health == .unhealthy, surroundings.uncertified.contains(account) {

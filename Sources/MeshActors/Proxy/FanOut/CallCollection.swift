@@ -26,7 +26,7 @@ public struct CallCollection: Sendable {
   }
 
   public func collect(within timeout: Duration) async -> Outcome {
-    let outcome = await fanOut.ask(within: timeout, unless: "its version keeps no record of calls") {
+    let outcome = await fanOut.ask(within: timeout) {
       try await $0.recordedCalls()
     }
     var reports = outcome.answers

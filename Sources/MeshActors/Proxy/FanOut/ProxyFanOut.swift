@@ -19,10 +19,8 @@ public struct ProxyFanOut: Sendable {
     self.system = system
   }
 
-  /// - Parameter unsupported: the reason reported for a node whose version does not know the question.
   public func ask<Answer: Sendable>(
-    within timeout: Duration, unless unsupported: String,
-    _ question: @escaping @Sendable (ProxyActor) async throws -> Answer
+    within timeout: Duration, _ question: @escaping @Sendable (ProxyActor) async throws -> Answer
   ) async -> Outcome<Answer> {
     var outcome = Outcome<Answer>()
     let members = cluster.view.members.filter { $0.state != .left }
@@ -31,7 +29,7 @@ public struct ProxyFanOut: Sendable {
     for (node, answer) in answers {
       switch answer {
       case .success(let report): outcome.answers[node] = report
-      case .failure(let error): outcome.missing[node] = error.code == .unknownTarget ? unsupported : error.message
+      case .failure(let error): outcome.missing[node] = error.message
       }
     }
     return outcome

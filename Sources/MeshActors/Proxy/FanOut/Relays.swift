@@ -14,8 +14,7 @@ struct Relays: Sendable {
   func tree(asking nodes: [NodeName]) -> RelayTree {
     let (view, local): (ClusterView, NodeName) = (cluster.view, cluster.local.name)
     let relays: [NodeName] =
-      view.keptLinks == nil
-      ? [] : view.aliveNodes.filter { $0 != local && view.isControlNode($0) && !view.registry.isOlder($0) }
+      view.keptLinks == nil ? [] : view.aliveNodes.filter { $0 != local && view.isControlNode($0) }
     return RelayTree(asking: nodes, from: local, relays: relays)
   }
 

@@ -98,7 +98,6 @@ public struct RevisionPropagation: Sendable {
     return .lags
   }
 
-  /// A node of an older version does not know the question.
   private func unopenedPorts(of node: NodeName, _ deadline: ContinuousClock.Instant) async -> [UnopenedPort] {
     let answer = try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
       try await ProxyActor.on(node, using: system).unopenedPorts()

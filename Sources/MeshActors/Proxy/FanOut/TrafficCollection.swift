@@ -122,7 +122,7 @@ public actor TrafficCollection {
     }
     for node in direct.sorted() {
       if let error = errors[node], nodes[node]?.report == nil {
-        traffic.silent[node] = error.code == .unknownTarget ? "its version does not tell them" : error.message
+        traffic.silent[node] = error.message
       }
       guard let known = nodes[node] else { continue }
       if let report = known.report { traffic.add(report, of: node, known.names) }
@@ -238,8 +238,7 @@ public actor TrafficCollection {
     }
     var received: [String: ReceivedRequests] = [:]
     for (node, report) in await ask(questions) {
-      // Earlier versions tell them unasked, with their recent calls.
-      for one in report.received ?? nodes[node]?.report?.received ?? [] {
+      for one in report.received ?? [] {
         received["\(one.workload)@\(node)"] = one
       }
     }

@@ -174,7 +174,7 @@ public actor TrafficRecorder {
 
   func report(_ question: TrafficQuestion) async -> TrafficReport {
     var report = TrafficReport()
-    let wantsReceived = question.workloads.map { !$0.isEmpty } ?? question.recent
+    let wantsReceived = !question.workloads.isEmpty
     if question.recent || question.history != nil || wantsReceived { await read() }
     if question.recent {
       report.report(await problems())
@@ -185,7 +185,7 @@ public actor TrafficRecorder {
       await readRefusals()
       report.refusals = refusals.recent(at: clock.milliseconds())
     }
-    if wantsReceived { report.received = receivedRequests(of: question.workloads.map(Set.init)) }
+    if wantsReceived { report.received = receivedRequests(of: Set(question.workloads)) }
     if let id = question.history { report.history = history(of: id) }
     if let id = question.rules { report.rules = proxy.snapshot?.rules(of: id) }
     if let asked = question.trial { report.trial = await trialAnswers?(asked) }
@@ -222,11 +222,11 @@ public actor TrafficRecorder {
   }
 
   /// - Parameter wanted: nil for all workloads.
-  private func receivedRequests(of wanted: Set<String>?) -> [ReceivedRequests] {
+  private func receivedRequests(of wanted: Set<String>) -> [ReceivedRequests] {
     let names = received.names
     let recent = received.recent(elapsed: CallSeriesSteps.step(at: clock.milliseconds()).elapsed)
     return recent.calls.compactMap { call in
-      guard let workload = names[call.place], wanted?.contains(workload) ?? true else { return nil }
+      guard let workload = names[call.place], wanted.contains(workload) else { return nil }
       let flow = CallFlow(call, over: recent.seconds, at: 0)
       return ReceivedRequests(
         workload: workload, rate: flow.rate, failedShare: flow.numbers.failedShare, p99: flow.p99)

@@ -9,8 +9,8 @@ public struct TrafficQuestion: Sendable, Codable {
   public var knownNames: UInt64?
   /// The calls of the last seconds and minutes.
   public var recent = false
-  /// Workloads whose received requests are wanted, as `namespace/name`. Earlier versions leave it out, and get all with `recent`.
-  public var workloads: [String]? = []
+  /// Workloads whose received requests are wanted, as `namespace/name`.
+  public var workloads: [String] = []
   /// Asks for the last 15 minutes of a service, by its id; an empty id stands for the whole mesh.
   public var history: String?
   /// The rules for calls to a service, by its id.
@@ -39,13 +39,7 @@ public struct TrafficReport: Sendable, Codable {
   public var missing: [MeshHealth.Facts.MissingDestination]?
   public var refusals: [RecentRefusal]?
   public var trial: TrialAnswer?
-  /// Nil from earlier versions and through their relays. Those have only the sentences of the next three fields.
   public var codedProblems: [Problem]?
-  public var certificateNotes: [CertificateNote]?
-  /// The reason why the node cannot store changes.
-  public var storageTrouble: String?
-  /// The other problems.
-  public var problems: [String]?
   /// The ids of the services whose last workload there has stopped lately.
   public var stoppedServices: [String]?
   /// The ids of the services that leave its requests without a response.
@@ -74,16 +68,6 @@ public struct ReceivedRequests: Sendable, Codable {
   public var failedShare: Double
   /// In milliseconds; nil without requests.
   public var p99: Double?
-}
-
-public struct CertificateNote: Hashable, Sendable, Codable {
-  public var text: String
-  public var hasEnded: Bool
-
-  public init(text: String, hasEnded: Bool) {
-    self.text = text
-    self.hasEnded = hasEnded
-  }
 }
 
 /// From when to when a certificate holds, in seconds since 1970.

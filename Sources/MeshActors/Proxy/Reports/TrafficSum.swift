@@ -89,8 +89,8 @@ extension TrafficReport {
     let counts: [Int?] = [ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, unanswering?.count]
     guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
     var kept: TrafficReport = TrafficReport()
-    (kept.ejected, kept.missing, kept.certificateNotes) = (ejected, missing, certificateNotes)
-    (kept.problems, kept.storageTrouble) = (problems, storageTrouble)
+    kept.ejected = ejected
+    kept.missing = missing
     (kept.codedProblems, kept.stoppedServices, kept.unanswering) = (codedProblems, stoppedServices, unanswering)
     return kept
   }

@@ -7,24 +7,24 @@ import Primitives
 enum AuthorityRule {
   /// Whether an operator's authority may sign.
   ///
-  /// - Parameter uses: of all live nodes; nil from versions that know no operator's authority.
-  static func maySign(_ authority: UInt64, _ uses: [AuthorityUse?]) -> Bool {
-    !uses.isEmpty && uses.allSatisfy { $0?.trusted == authority }
+  /// - Parameter uses: of all live nodes.
+  static func maySign(_ authority: UInt64, _ uses: [AuthorityUse]) -> Bool {
+    !uses.isEmpty && uses.allSatisfy { $0.trusted == authority }
   }
 
   /// Whether no certificate of another authority is left; 0 are the nodes' own.
-  static func isAlone(_ authority: UInt64, _ uses: [AuthorityUse?]) -> Bool {
-    uses.allSatisfy { ($0?.certified ?? 0) == authority && ($0?.trusted ?? 0) == authority }
+  static func isAlone(_ authority: UInt64, _ uses: [AuthorityUse]) -> Bool {
+    uses.allSatisfy { $0.certified == authority && $0.trusted == authority }
   }
 }
 
 extension ClusterView {
   /// What live nodes say of authorities; nil while one of them has said nothing at all.
-  private var authorityUses: [(node: NodeName, use: AuthorityUse?)]? { authorityUses(withWorkers: true) }
+  private var authorityUses: [(node: NodeName, use: AuthorityUse)]? { authorityUses(withWorkers: true) }
 
-  private func authorityUses(withWorkers: Bool) -> [(node: NodeName, use: AuthorityUse?)]? {
+  private func authorityUses(withWorkers: Bool) -> [(node: NodeName, use: AuthorityUse)]? {
     let rows = Dictionary(registry.nodes.map { ($0.owner, $0.row) }) { first, _ in first }
-    var uses: [(node: NodeName, use: AuthorityUse?)] = []
+    var uses: [(node: NodeName, use: AuthorityUse)] = []
     for member in members where member.state.isLive && (withWorkers || !control.rights.isWorker(member.name)) {
       guard let row = rows[member.name] else { return nil }
       uses.append((member.name, row.authorities))
@@ -34,7 +34,7 @@ extension ClusterView {
 
   /// The first certificates wait for worker nodes, too. Later their word no longer counts: they could undo the change.
   public func maySign(_ authority: UInt64) -> Bool {
-    let hasBegun = registry.nodes.contains { $0.row.authorities?.certified == authority && !control.rights.isWorker($0.owner) }
+    let hasBegun = registry.nodes.contains { $0.row.authorities.certified == authority && !control.rights.isWorker($0.owner) }
     return authorityUses(withWorkers: !hasBegun).map { AuthorityRule.maySign(authority, $0.map { $0.use }) } ?? false
   }
 
@@ -42,10 +42,8 @@ extension ClusterView {
     authorityUses.map { AuthorityRule.isAlone(authority, $0.map { $0.use }) } ?? false
   }
 
-  /// Live nodes that have certificates of another authority, or cannot have those of an operator's.
-  public func nodesWithout(_ authority: UInt64) -> (behind: [NodeName], tooOld: [NodeName]) {
-    guard let uses = authorityUses else { return (aliveNodes, []) }
-    let old = authority == 0 ? [] : uses.filter { $0.use == nil }.map { $0.node }
-    return (uses.filter { ($0.use?.certified ?? 0) != authority && !old.contains($0.node) }.map { $0.node }, old)
+  /// Live nodes that have certificates of another authority.
+  public func nodesWithout(_ authority: UInt64) -> [NodeName] {
+    authorityUses?.filter { $0.use.certified != authority }.map(\.node) ?? aliveNodes
   }
 }

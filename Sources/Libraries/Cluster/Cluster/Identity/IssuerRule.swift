@@ -41,7 +41,7 @@ public enum IssuerRule {
 
   /// Whether one of these CAs has signed a certificate of the node or of its workloads.
   static func dependsOn(_ subjects: Set<String>, _ row: NodeRow) -> Bool {
-    if let issuers = row.authorities?.issuers, subjects.contains(where: { issuers.contains(FNV1a.hash(Array($0.utf8))) }) {
+    if subjects.contains(where: { row.authorities.issuers.contains(FNV1a.hash(Array($0.utf8))) }) {
       return true
     }
     return row.certificates.first.flatMap { try? Certificate(der: $0) }.map { subjects.contains($0.issuer) } ?? false

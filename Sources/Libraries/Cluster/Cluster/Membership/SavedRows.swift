@@ -22,11 +22,6 @@ public struct SavedRows: Sendable {
     try? Registry.read(saved: Array(bytes.dropFirst(8)), into: &rows)
   }
 
-  /// For `StoredFact.registryRows`.
-  public static func bytes(of registry: Registry, savedAt: Int64) -> [UInt8] {
-    StoredFact.bytes(UInt64(max(0, savedAt))) + registry.saved()
-  }
-
   /// Puts the rows that their owners' certificates prove into a registry that has just been made.
   func restore(into registry: inout Registry, by verifier: RowVerifier, at now: Instant) {
     verifier.looking(backTo: savedAt) { registry.restore(rows, verify: verifier.verify, at: now) }

@@ -154,11 +154,7 @@ public final class NodeStorage: Sendable {
     executor.run {
       self.background.run {
         self.local.withLock { $0 = nil }
-        self.stores.withLock { stores in
-          // Where this fails the file stays, as after a crash.
-          try? stores?.raft.inlineSnapshot()
-          stores = nil
-        }
+        self.stores.withLock { $0 = nil }
         completion()
       }
       self.background.stop()

@@ -159,15 +159,6 @@ final class RaftStore {
     }
   }
 
-  /// Moves the snapshot from its file into the database, which earlier versions can then open.
-  func inlineSnapshot() throws(StorageError) {
-    staged = nil
-    var isInFile = false
-    try database.execute("SELECT 1 FROM snapshot WHERE typeof(state) = 'integer'") { _ in isInFile = true }
-    if isInFile { try commit(Persistence(snapshot: try loadSnapshot())) }
-    snapshotFiles.remove { _ in true }
-  }
-
   private func checksum(_ bytes: [UInt8]) -> Database.Value { .integer(UInt64(CRC32C.checksum(of: bytes))) }
 
   /// Whether the next writes will find room: there is some to spare, and a write goes through.

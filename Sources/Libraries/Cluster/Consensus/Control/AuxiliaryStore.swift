@@ -5,9 +5,6 @@ import Primitives
 ///
 /// A record with the key of a configuration object is deleted with that object.
 public struct AuxiliaryStore: Sendable, Equatable {
-  /// The `ControlState.commandVersion` that every node needs before the first record is written.
-  public static let commandVersion: UInt16 = 3
-
   public private(set) var records = ObjectTable()
   /// An index of `records`.
   public private(set) var mesh = MeshRecords()

@@ -51,7 +51,6 @@ extension ControlState {
   /// records, 4 since settings, 5 since rights, 6 since `MeshRecords`, 7 since sites.
   /// Nobody proposes what one of the nodes could not apply.
   public static let commandVersion: UInt16 = 7
-  public static let identityCommandVersion: UInt16 = 2
 
   /// A recovery stores `pendingID` here, because it goes on to remove the CAs of the former voters.
   static let pendingIDKey: RecordKey = MeshRecords.Kind.kept("cluster").key(name: "id")

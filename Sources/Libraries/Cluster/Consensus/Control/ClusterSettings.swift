@@ -4,13 +4,6 @@ import Primitives
 ///
 /// Nodes that joined with a token have files of their own, so the log decides. A setting that it lacks is taken from the node's file.
 public struct ClusterSettings: Hashable, Sendable {
-  /// The `ControlState.commandVersion` that every node needs before the log has one.
-  public static let commandVersion: UInt16 = 4
-  /// The same for these very settings.
-  public var commandVersion: UInt16 {
-    values[.forgetDeadNodesSeconds] == nil && values[.authorities] == nil ? Self.commandVersion : 6
-  }
-
   /// Named as in the cluster file. The numbers are the log's.
   public enum Key: UInt8, CaseIterable, Sendable {
     case voters = 1

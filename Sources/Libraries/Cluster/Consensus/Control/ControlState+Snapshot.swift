@@ -8,9 +8,9 @@ extension ControlState {
 
   public func snapshot() -> [UInt8] {
     var writer = ByteWriter(reserving: objectBytes + 4096)
-    // The oldest format that holds the state: there may be nodes that know no newer one.
+    // The oldest format that holds the state, so that a failed upgrade can go back to the previous program.
     let version: UInt8 =
-      if settings.commandVersion > ClusterSettings.commandVersion { 8 } else if rights != Rights() {
+      if settings[.forgetDeadNodesSeconds] != nil || settings[.authorities] != nil { 8 } else if rights != Rights() {
         7
       } else if !settings.isEmpty { 6 } else if auxiliary.revision != .zero {
         5

@@ -2,9 +2,6 @@ import Primitives
 
 /// The auxiliary records that the mesh writes for its own features, by kind. Writing them makes no revision, and `rollback` leaves them.
 public struct MeshRecords: Sendable, Equatable {
-  /// The `ControlState.commandVersion` of nodes that act on these records. Older nodes store them unread.
-  public static let commandVersion: UInt16 = 6
-
   public struct Kind: Hashable, Sendable {
     let group: String
     let name: String

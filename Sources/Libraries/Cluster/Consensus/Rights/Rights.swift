@@ -2,9 +2,6 @@ import Primitives
 
 /// The part of the control state that says who may do less than administer the cluster.
 public struct Rights: Hashable, Sendable {
-  /// The `ControlState.commandVersion` that every node needs before the log has a `RightsChange`.
-  public static let commandVersion: UInt16 = 5
-
   /// Set by `mesh-node harden`: nodes refuse what earlier releases allowed to every local user and object.
   public internal(set) var isHardened = false
   /// All other members are control nodes. A forgotten worker node stays here with an empty grant.

@@ -24,6 +24,7 @@ public enum RegistryLimits {
   public static let certificatesMax = 6
   /// CAs that a node names as the issuers of its certificates: the role would have to move that often within one lifetime.
   public static let issuersMax = 32
+  static let programVersionBytesMax: Int = 32
   /// Bytes of one certificate in DER.
   public static let certificateBytesMax = 4096
   /// Rows one owner may have, tombstones included: one host runs hundreds of workloads, not thousands.

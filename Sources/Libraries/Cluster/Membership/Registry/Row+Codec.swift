@@ -99,15 +99,13 @@ extension NodeRow {
     floor.encode(into: &writer)
     writer.uint16(commandVersion)
     writer.lengthPrefixed(secretCheck)
-    guard let authorities else { return }
     writer.uint64(authorities.trusted)
     writer.uint64(authorities.certified)
-    guard !unreachableFrom.isEmpty || !authorities.issuers.isEmpty else { return }
     writer.count(unreachableFrom.count)
     for node in unreachableFrom { writer.string(node.string) }
-    guard !authorities.issuers.isEmpty else { return }
     writer.count(authorities.issuers.count)
     for issuer in authorities.issuers { writer.uint64(issuer) }
+    if let programVersion { writer.string(programVersion) }
   }
 
   /// What a newer version appends is ignored: every version must be able to verify rows.
@@ -132,7 +130,8 @@ extension NodeRow {
     guard !reader.isAtEnd else { return }
     for _ in 0..<(try reader.count(max: MembershipLimits.witnessesMax)) { unreachableFrom.append(try reader.nodeName()) }
     guard !reader.isAtEnd else { return }
-    for _ in 0..<(try reader.count(max: RegistryLimits.issuersMax)) { authorities?.issuers.append(try reader.uint64()) }
+    for _ in 0..<(try reader.count(max: RegistryLimits.issuersMax)) { authorities.issuers.append(try reader.uint64()) }
+    if !reader.isAtEnd { programVersion = try reader.string(max: RegistryLimits.programVersionBytesMax) }
   }
 }
 

@@ -112,10 +112,11 @@ public struct NodeRow: Hashable, Sendable {
   public var commandVersion: UInt16 = 1
   /// Tells which join secret the node has; empty while it has none.
   public var secretCheck: [UInt8] = []
-  /// Nil from versions that know only the nodes' own authorities.
-  public var authorities: AuthorityUse?
+  public var authorities: AuthorityUse = AuthorityUse()
   /// Members that were asked to connect to the node's mesh port, and could not.
   public var unreachableFrom: [NodeName] = []
+  /// Entries of 0.3.0 do not have it.
+  public var programVersion: String?
   /// Set by the registry when it publishes: the owner's rows below it are void.
   public internal(set) var floor: RowVersion = .zero
 
@@ -137,7 +138,7 @@ public struct AuthorityUse: Hashable, Sendable {
   public var trusted: UInt64
   /// The one that has signed all its certificates.
   public var certified: UInt64
-  /// The FNV-1a hashes of the names of all CAs that have signed one of its certificates, sorted; none from earlier versions.
+  /// The FNV-1a hashes of the names of all CAs that have signed one of its certificates, sorted.
   public var issuers: [UInt64] = []
 
   public init(trusted: UInt64 = 0, certified: UInt64 = 0) {

@@ -33,9 +33,7 @@ extension Cluster {
   mutating func keepToUDP(pool: ConnectionPoolPolicy) {
     (isUDP, tls, proxyProtocol, connectionPool) = (true, .automatic, nil, pool)
     if discovery == .originalDestination { discovery = .listed }
-    let all = endpoints.compactMap(\.overUDP).sorted { $0.key < $1.key }
-    endpoints = all.filter { $0.mesh?.nodeTakesUDP != false }
-    endpointsWithoutUDP = all.filter { $0.mesh?.nodeTakesUDP == false }
+    endpoints = endpoints.compactMap(\.overUDP).sorted { $0.key < $1.key }
   }
 }
 

@@ -39,6 +39,7 @@ public struct ConfigurationIndex: Sendable {
   private(set) var objects: [ObjectKey: StoredObject] = [:]
   /// The guards in which a change of another object can open a gap.
   private(set) var dependentGuards: Set<ObjectKey> = []
+  package private(set) var securityPolicyCount: Int = 0
   private var definers: [Name: Set<ObjectKey>] = [:]
   private var users: [Name: Set<ObjectKey>] = [:]
   private(set) var budget: CompileBudget
@@ -77,6 +78,7 @@ public struct ConfigurationIndex: Sendable {
   private mutating func link(_ object: StoredObject) {
     unlink(object.key)
     objects[object.key] = object
+    if object.key.kind == .securityPolicy { securityPolicyCount += 1 }
     if object.object.isDependentGuard { dependentGuards.insert(object.key) }
     for name in defined(by: object.object) { definers[name, default: []].insert(object.key) }
     for name in used(by: object.object) { users[name, default: []].insert(object.key) }
@@ -84,6 +86,7 @@ public struct ConfigurationIndex: Sendable {
 
   private mutating func unlink(_ key: ObjectKey) {
     guard let old = objects.removeValue(forKey: key) else { return }
+    if key.kind == .securityPolicy { securityPolicyCount -= 1 }
     dependentGuards.remove(key)
     for name in defined(by: old.object) { Self.take(key, from: &definers[name]) }
     for name in used(by: old.object) { Self.take(key, from: &users[name]) }

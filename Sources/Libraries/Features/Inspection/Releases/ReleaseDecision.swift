@@ -18,8 +18,6 @@ public struct ReleaseDecision: Sendable {
     public var reports: [String: ReleaseReport] = [:]
     /// Members that were asked and have not answered.
     public var silent: Set<String> = []
-    /// Members whose version knows no releases.
-    public var olderNodes: [String] = []
 
     public init(now: UInt64, selector: Release.Selector) {
       self.now = now
@@ -93,9 +91,10 @@ public struct ReleaseDecision: Sendable {
     if facts.stops.candidate.count > facts.stops.baseline.count {
       release.changed = max(release.changed, facts.stops.candidate.latest)
     }
-    if let reason = reasonToHold {
+    if plan.isSuspended {
       if release.phase != .waiting { release.move(to: .waiting, weight: release.weight, at: facts.now) }
-      (release.message, release.unhealthySince) = (reason, nil)
+      release.message = "the Canary is suspended"
+      release.unhealthySince = nil
       return
     }
     guard facts.hasHealthyCandidate else { return awaitEndpoint() }
@@ -139,12 +138,6 @@ public struct ReleaseDecision: Sendable {
     guard !plan.skipsAnalysis, candidate.isCrashing(beside: baseline) else { return nil }
     return
       "the workloads of \(release.names.candidate) have stopped \(candidate.count) times, and those of \(release.names.baseline) \(baseline.count) times"
-  }
-
-  private var reasonToHold: String? {
-    if plan.isSuspended { return "the Canary is suspended" }
-    guard !facts.olderNodes.isEmpty else { return nil }
-    return "the version of \(Self.list(facts.olderNodes)) knows no releases; upgrade or forget such nodes"
   }
 
   private func reasonToWait(_ verdict: Verdict) -> String? {

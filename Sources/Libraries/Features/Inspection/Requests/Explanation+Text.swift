@@ -45,7 +45,6 @@ extension Explanation {
         "  \(mark) \(padded(endpoint.address, to: 21)) \(padded(endpoint.health.rawValue, to: 11)) "
           + "priority \(endpoint.priority) weight \(endpoint.weight) \(endpoint.locality)"
           + (place.isEmpty ? "" : " \(place)"))
-      if endpoint.lacksUDP == true { lines.append("      left out: its node runs a version without UDP") }
       if endpoint.isLegacyHTTP == true {
         lines.append(
           "      --legacy-http: header case, Server and reason phrases are kept; bare LF and stray blanks are mended")

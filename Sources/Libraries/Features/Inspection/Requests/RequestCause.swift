@@ -316,7 +316,7 @@ private struct CauseWords {
     return nil
   }
 
-  /// Nodes of earlier versions send only Envoy's token.
+  /// Nodes of 0.3.0 send only Envoy's token. This goes in 0.5.0.
   private var tlsFault: TLSFault? { request.tlsFault ?? (request.transportFailure.hasPrefix("TLS_error:") ? .other : nil) }
 
   private func tls(_ fault: TLSFault, _ failure: String) -> Words {

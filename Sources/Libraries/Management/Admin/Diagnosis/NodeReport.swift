@@ -70,14 +70,10 @@ public struct NodeReport {
       throw AdminFailure(code: .notFound, message: "there is no node '\(name)'; see: mesh-node members")
     }
     if let refusal = node.cluster.refusalToAsk(other) { throw refusal }
-    do {
-      let answer = try await RemoteCall.with(timeout: DiagnosisLimits.partTimeout) {
-        try await DiagnosisActor.on(other, using: node.system).part(part)
-      }
-      return DiagnosisAnswer(answer.files)
-    } catch let error as MeshError where error.code == .unknownActor {
-      throw AdminFailure(code: .unavailable, message: "its version gives no report")
+    let answer = try await RemoteCall.with(timeout: DiagnosisLimits.partTimeout) {
+      try await DiagnosisActor.on(other, using: node.system).part(part)
     }
+    return DiagnosisAnswer(answer.files)
   }
 
   private static func contents(of path: String) -> String {

@@ -20,18 +20,13 @@ struct ClusterHardening {
   }
 
   private func report() async -> HardeningReport {
-    let view = await node.cluster.viewOnceHeard(forCommandVersion: Rights.commandVersion)
+    let view = node.cluster.view
     let live = Set(liveNodes)
-    let behind = Set(view.nodes(belowCommandVersion: Rights.commandVersion))
     var missing: [NodeName: String] = [:]
-    for name in behind.union(view.control.trust.nodes) {
-      if !live.contains(name) {
-        missing[name] = "is not running; start it, or: mesh-node forget \(name)"
-      } else if behind.contains(name) {
-        missing[name] = "runs a version that cannot be hardened; upgrade it"
-      }
+    for name in view.control.trust.nodes.union(view.control.configuration.members).subtracting(live) {
+      missing[name] = "is not running; start it, or: mesh-node forget \(name)"
     }
-    let replies = await askAll(live.subtracting(missing.keys).sorted()) {
+    let replies = await askAll(live.sorted()) {
       [node] name -> Result<[HardeningFinding], AdminFailure> in
       do { return .success(try await NodeInspection(node: node).hardeningFindings(on: name)) } catch {
         return .failure(AdminFailure(error))
@@ -69,32 +64,16 @@ struct ClusterHardening {
 
   /// Returns when all live nodes serve by the new state.
   func set(hardened: Bool) async throws -> HardeningReport {
-    let log = ControlLog(node: node)
-    let isHardened = node.cluster.view.control.rights.isHardened
-    if hardened, !isHardened {
+    if hardened, !node.cluster.view.control.rights.isHardened {
       let before = await report()
       let reasons = before.missing.filter { before.blockedBy.contains($0.name) }.map { "\($0.name) \($0.problem)" }
       guard reasons.isEmpty else {
         throw AdminFailure(code: .conflict, message: "nothing was changed:\n" + reasons.joined(separator: "\n"))
       }
     }
-    // Earlier versions cannot read the command, so the log of a cluster that was never hardened must not get it.
-    let isNeeded = hardened || isHardened ? true : await mayBeHardenedElsewhere()
-    if isNeeded {
-      try await log.commit(.changeRights(.harden(hardened)))
-      try await awaitNodes(hardened: hardened)
-    }
+    try await ControlLog(node: node).commit(.changeRights(.harden(hardened)))
+    try await awaitNodes(hardened: hardened)
     return await report()
-  }
-
-  /// This node's copy of the log may be behind.
-  private func mayBeHardenedElsewhere() async -> Bool {
-    let view = await node.cluster.viewOnceHeard(forCommandVersion: Rights.commandVersion)
-    guard view.nodes(belowCommandVersion: Rights.commandVersion).isEmpty else { return false }
-    guard view.quorum.isReachable else { return true }
-    let others = liveNodes.filter { !view.control.rights.isWorker($0) }
-    let replies = await askAll(others) { [node] in try? await NodeInspection(node: node).servesHardened(on: $0) }
-    return replies.contains { $0.value != false }
   }
 
   private func awaitNodes(hardened: Bool) async throws {

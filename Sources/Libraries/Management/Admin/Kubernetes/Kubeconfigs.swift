@@ -40,13 +40,7 @@ struct Kubeconfigs {
 
   /// Returns when this node has applied the change.
   func commit(_ change: RightsChange, isApplied: (Rights) -> Bool) async throws {
-    let view = await node.cluster.viewOnceHeard(forCommandVersion: Rights.commandVersion)
-    let behind = view.nodes(belowCommandVersion: Rights.commandVersion).map(\.string)
-    guard behind.isEmpty else {
-      throw AdminFailure(
-        code: .unavailable,
-        message: "records need this version on all nodes; start or upgrade \(behind.joined(separator: ", "))")
-    }
+    let view = node.cluster.view
     guard view.quorum.isReachable else { throw view.noQuorum }
     let log = ControlLog(node: node)
     try await log.commit(.changeRights(change))

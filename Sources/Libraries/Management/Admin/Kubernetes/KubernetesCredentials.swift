@@ -63,7 +63,7 @@ struct KubernetesCredentials {
     return ["node": node.name.string]
   }
 
-  /// Earlier releases made kubeconfigs without a quorum and for older nodes, so those stay possible until the cluster is hardened.
+  /// Earlier releases made kubeconfigs without a quorum, so those stay possible until the cluster is hardened.
   /// The first record closes the way back to those releases, so it is made only on request.
   private func record(_ user: APIUser, in namespaces: [DNSLabel], _ request: KubernetesAccessRequest, _ client: AuditedClient)
     async throws -> (KubeconfigRecord?, warning: String?)

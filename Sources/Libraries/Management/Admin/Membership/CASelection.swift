@@ -17,12 +17,12 @@ struct CASelection {
 
   func authority() -> AuthorityInfo {
     let operators = node.authority.operatorAuthority
-    let (behind, old) = cluster.view.nodesWithout(operators?.id ?? 0)
+    let behind = cluster.view.nodesWithout(operators?.id ?? 0)
     return AuthorityInfo(
       source: operators == nil ? "built-in" : "operator",
       subject: (operators?.certificate ?? node.authority.certificate).subject,
       notAfter: operators?.above.map(\.notAfter).min().map { AdminTime.text(seconds: $0) },
-      roots: operators?.roots.map(\.subject) ?? [], changing: behind.map(\.string), tooOld: old.map(\.string))
+      roots: operators?.roots.map(\.subject) ?? [], changing: behind.map(\.string))
   }
 
   /// Switches to an operator's CA, or back to the built-in one; returns when every live node has its certificates.
@@ -32,11 +32,6 @@ struct CASelection {
     do throws(FileError) {
       new = try OperatorAuthority(files: files.mapValues { Array($0) }, now: node.clock.seconds)
     } catch { throw AdminFailure(code: .invalid, message: "the authority cannot be used: \(error)") }
-    let old = cluster.view.nodesWithout(new.id).tooOld
-    guard old.isEmpty else {
-      throw AdminFailure(
-        code: .conflict, message: "\(old.map(\.string).joined(separator: ", ")) cannot take another authority; upgrade first")
-    }
     let key = OperatorAuthority.secret
     let data = files.sorted { $0.key < $1.key }.map { "  \($0.key): \(Base64.encode(Array($0.value)))\n" }.joined()
     let text = "apiVersion: v1\nkind: Secret\nmetadata: { name: \(key.name), namespace: \(key.namespace) }\ndata:\n\(data)"
@@ -60,7 +55,7 @@ struct CASelection {
     let deadline = ContinuousClock.now + Self.timeout
     while !cluster.view.isAlone(authority) {
       guard ContinuousClock.now < deadline else {
-        let behind = cluster.view.nodesWithout(authority).behind.map(\.string).joined(separator: ", ")
+        let behind = cluster.view.nodesWithout(authority).map(\.string).joined(separator: ", ")
         throw AdminFailure(
           code: .timeout,
           message:

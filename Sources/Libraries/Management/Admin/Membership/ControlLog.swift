@@ -11,7 +11,7 @@ struct ControlLog {
   /// Puts what an operator wants into the log. That is taken from members only, and a cluster that has just formed may not have written
   /// down yet that this node is one.
   ///
-  /// This node's view shows the effect afterwards, unless the leader is of version 0.2.
+  /// This node's view shows the effect afterwards.
   func propose(_ command: ControlCommand) async throws -> Outcome {
     try await eventually("the cluster to take in this node") { view in
       view.raft.leader == nil || view.control.trust.nodes.contains(node.name)

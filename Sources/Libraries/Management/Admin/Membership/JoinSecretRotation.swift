@@ -50,10 +50,10 @@ struct JoinSecretRotation {
 
   /// nil where this node has the key of the Secrets alone.
   private func presentSecret() async throws -> JoinSecret? {
-    var view = await cluster.viewOnceHeard(forCommandVersion: ClusterSettings.commandVersion)
-    // The leader gives a new cluster its identity as soon as it has heard the same entries.
+    var view = cluster.view
+    // The leader gives a new cluster its identity as soon as it has the registry entries of all nodes.
     if view.control.identity == nil, view.quorum.isReachable, view.nodesWithAnotherSecret(than: cluster.secrets.check).isEmpty,
-      view.nodes(belowCommandVersion: ControlState.identityCommandVersion).isEmpty
+      view.control.configuration.members.allSatisfy(view.aliveNodes.contains)
     {
       try await ControlLog(node: node).eventually("the nodes to agree on the join secret") { $0.control.identity != nil }
       view = cluster.view
@@ -61,22 +61,14 @@ struct JoinSecretRotation {
     guard view.control.identity != nil else {
       throw AdminFailure(
         code: .unavailable,
-        message: "the join secret can be changed once all nodes run this version, are known to each other and have one secret; "
+        message: "the join secret can be changed once all nodes are known to each other and have one secret; "
           + "see: mesh-node status")
     }
     guard cluster.secrets.isShared else {
       throw AdminFailure(
         code: .conflict, message: "\(node.name) has not been given the present join secret yet; try again")
     }
-    if let secret = cluster.joinSecrets.joinSecret { return secret }
-    let behind = view.nodes(belowCommandVersion: ClusterSettings.commandVersion).filter(view.aliveNodes.contains)
-    guard behind.isEmpty else {
-      throw AdminFailure(
-        code: .conflict,
-        message: "\(node.name) has no join secret; run this on the host of a node that has one, "
-          + "or first upgrade \(behind.map(\.string).joined(separator: ", "))")
-    }
-    return nil
+    return cluster.joinSecrets.joinSecret
   }
 
   private func hand(_ next: JoinSecret, knowing present: JoinSecret?) async throws {

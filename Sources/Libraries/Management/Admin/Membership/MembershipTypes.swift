@@ -9,8 +9,8 @@ public struct AuthorityInfo: Codable, Sendable {
   public var roots: [String]
   /// Nodes that have certificates of another one still.
   public var changing: [String]
-  /// Nodes that know the built-in one only, and keep all others at it.
-  public var tooOld: [String]
+  /// Always empty. Clients of earlier releases require the field.
+  public var tooOld: [String] = []
 }
 
 public struct AuthorityRequest: Codable, Sendable {

@@ -165,10 +165,8 @@ struct NodeMembership {
   private func forgetAndDeny(_ name: NodeName) async throws {
     // Forgetting it frees its name, and it may be quick to take that again before it is denied.
     repeat {
-      let progress = ShutOutProgress(of: name, from: cluster.view.control)
       try await log.commit(.forgetNode(name))
       try await log.commit(.setPosture(name, .gone))
-      try await log.eventually("this node to forget \(name)") { progress.isApplied(in: $0.control) }
     } while cluster.view.control.trust.nodes.contains(name)
   }
 
@@ -231,5 +229,4 @@ struct NodeMembership {
     try await log.eventually("\(name) to hold the role \(role)") { $0.control.roles[role].holder == name }
     return ["message": "\(name) holds the role \(role), epoch \(cluster.view.control.roles[role].epoch)"]
   }
-
 }

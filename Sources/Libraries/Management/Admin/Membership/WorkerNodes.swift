@@ -48,12 +48,11 @@ struct WorkerNodes {
     // In a cluster that has just formed, the Raft log may name a node before gossip does.
     let deadline = ContinuousClock.now + .seconds(3)
     while ContinuousClock.now < deadline, !Self.absent(cluster.view).isEmpty { try await Task.sleep(for: .milliseconds(25)) }
-    let view = await cluster.viewOnceHeard(forCommandVersion: Rights.commandVersion)
-    let behind = Self.absent(view).union(view.nodes(belowCommandVersion: Rights.commandVersion)).sorted().map(\.string)
+    let behind = Self.absent(cluster.view).sorted().map(\.string)
     guard behind.isEmpty else {
       throw AdminFailure(
         code: .conflict,
-        message: "all nodes have to know worker nodes; first upgrade, start or forget \(behind.joined(separator: ", "))")
+        message: "all nodes have to know worker nodes; first start or forget \(behind.joined(separator: ", "))")
     }
     try await log.eventually("the nodes to agree on the join secret") { $0.control.identity != nil && cluster.secrets.isShared }
     let now = node.clock.milliseconds()
@@ -71,7 +70,7 @@ struct WorkerNodes {
 
   /// A node that has not heard of the first worker token accepts gossip and tokens by keys that a worker node finds in the log.
   private static func awaited(_ view: ClusterView) -> Set<NodeName> {
-    view.control.rights.workers.isEmpty ? view.control.trust.nodes : []
+    view.control.rights.workers.isEmpty ? view.control.trust.nodes.union(view.control.configuration.members) : []
   }
 
   private static func absent(_ view: ClusterView) -> Set<NodeName> {

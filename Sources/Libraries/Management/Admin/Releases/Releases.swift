@@ -138,16 +138,9 @@ struct Releases {
     let deadline = ContinuousClock.now + AdminLimits.releaseChangeTime
     while true {
       try await node.configuration.reachDecided(deadline: deadline, includingAuxiliary: true)
-      let view = await node.cluster.viewOnceHeard(forCommandVersion: MeshRecords.commandVersion)
-      if let holder = view.control.roles[.configuration].holder, view.liveOlderNodes.contains(holder) {
-        throw AdminFailure(
-          code: .unavailable,
-          message: "\(holder) holds the configuration role, and its version knows no releases; upgrade it, or: "
-            + "mesh-node roles transfer configuration \(node.name)")
-      }
       do {
         let milliseconds = Int(AdminLimits.releaseChangeTime.inMilliseconds)
-        let report = try await changes.change(try await plan(view), wait: true, milliseconds: milliseconds)
+        let report = try await changes.change(try await plan(node.cluster.view), wait: true, milliseconds: milliseconds)
         return try await reply(service, report)
       } catch let failure as AdminFailure where failure.code == .conflict && ContinuousClock.now < deadline {
         continue

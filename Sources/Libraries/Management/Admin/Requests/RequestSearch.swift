@@ -42,7 +42,7 @@ struct RequestSearch {
   }
 
   private func refusals(of service: String?) async -> [RefusalInfo] {
-    let outcome = await fanOut.ask(within: .seconds(5), unless: "its version counts no refusals") { proxy in
+    let outcome = await fanOut.ask(within: .seconds(5)) { proxy in
       var question = TrafficQuestion()
       question.refusals = true
       return try await proxy.traffic(question).refusals ?? []
@@ -58,7 +58,7 @@ struct RequestSearch {
 
   /// The newest first.
   func latest(_ question: PastRequestQuestion) async -> ([SeenRequest], missing: [MissingNode]) {
-    let outcome = await fanOut.ask(within: .seconds(5), unless: "its version keeps no requests") {
+    let outcome = await fanOut.ask(within: .seconds(5)) {
       try await $0.pastRequests(question)
     }
     let seen = outcome.answers.flatMap { node, report in report.requests.map { SeenRequest($0, on: node.string) } }

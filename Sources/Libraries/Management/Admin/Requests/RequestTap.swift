@@ -17,7 +17,7 @@ struct RequestTap {
     let fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)
     var known: [MissingNode] = []
     while !Task.isCancelled {
-      let outcome = await fanOut.ask(within: .seconds(1), unless: "its version tells no requests") {
+      let outcome = await fanOut.ask(within: .seconds(1)) {
         try await $0.tap(question)
       }
       let missing = RequestSearch.list(outcome.missing)

@@ -38,7 +38,6 @@ struct DomainRenaming {
   }
 
   private func check(_ name: String) async throws {
-    try await log.requireCurrentNodes()
     let domains: WorkloadDomains = node.cluster.workloadDomains
     let foreign: Set<String> = Set(try await node.snapshot().settings.workloadTLS.authorities.flatMap(\.trustDomains))
     guard domains.all.contains(name) || DomainRule.allows(name, besides: foreign) else {

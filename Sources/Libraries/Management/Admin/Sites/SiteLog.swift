@@ -8,19 +8,6 @@ import Sites
 struct SiteLog {
   let node: NodeServices
 
-  /// An older node would neither refuse callers of other sites as it should, nor accept a new trust domain.
-  func requireCurrentNodes() async throws {
-    let view = await node.cluster.viewOnceHeard(forCommandVersion: SiteLimits.commandVersion)
-    let behind: [String] = view.nodes(belowCommandVersion: SiteLimits.commandVersion).map(\.string)
-    guard behind.isEmpty else {
-      throw AdminFailure(
-        code: .conflict,
-        message:
-          "\(behind.joined(separator: ", ")) may run a version without sites; upgrade and start them, or: mesh-node forget NODE"
-      )
-    }
-  }
-
   /// Decides anew when a border has written in between. Returns when this node serves the change.
   ///
   /// - Parameter decide: nil where nothing has to change.

@@ -157,7 +157,6 @@ public struct SitePairing: Sendable {
     try await ControlLog(node: node).eventually("the key of the Secrets") {
       $0.isTrusted(node.name) && node.cluster.secrets.isShared
     }
-    try await log.requireCurrentNodes()
     await node.snapshots.refresh()
     guard domain != DomainRule.standard else {
       throw AdminFailure(

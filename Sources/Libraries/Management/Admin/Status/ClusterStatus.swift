@@ -36,7 +36,7 @@ struct ClusterStatus {
         health: MemberHealthInfo(of: member.name, in: view),
         posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))",
         nodeClass: nodeClass(of: member.name, view), allow: grant(of: member.name, view),
-        maintenance: view.isInMaintenance(member.name) ? true : nil)
+        maintenance: view.isInMaintenance(member.name) ? true : nil, version: version(of: member.name, view))
     }
     guard page.includesUnseen else { return page.select(from: seen) }
     let listed = Dictionary(node.cluster.local.listed.map { ($0.name, $0.address.host) }) { first, _ in first }
@@ -51,6 +51,12 @@ struct ClusterStatus {
       )
     }
     return page.select(from: (seen + unseen).sorted { $0.name < $1.name })
+  }
+
+  private func version(of node: NodeName, _ view: ClusterView) -> String? {
+    guard case .node(let row)? = view.registry.row(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
+    // Of the versions that are not refused, only 0.3.0 does not name itself. The default goes in 0.5.0.
+    return row.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0" : nil)
   }
 
   /// The nodes of the cluster file and of the Raft log that are not among the members.
@@ -194,5 +200,4 @@ struct ClusterStatus {
       return sum + UInt64(max(0, count))
     }
   }
-
 }

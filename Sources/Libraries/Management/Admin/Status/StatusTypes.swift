@@ -34,6 +34,8 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public var allow: [String]?
   /// True while its host is in maintenance, otherwise nil.
   public var maintenance: Bool?
+  /// The version of its program; nil while unknown.
+  public var version: String?
 }
 
 extension MemberInfo {

@@ -46,7 +46,6 @@ struct TrialHandlers {
     let planner = TrialPlanner(
       cluster: node.cluster, system: node.system, snapshots: node.snapshots, confinement: node.features.confinement,
       clock: node.clock)
-    if let obstacle = await planner.obstacle() { return TrialReport(waitsFor: obstacle) }
     let timeout: Duration = .milliseconds(max(1, min(request.change.timeoutMilliseconds, 600_000)))
     try await node.configuration.reachDecided(deadline: .now + timeout, includingAuxiliary: true)
     // From before the validation, so that the entry is refused if one of the objects changes in between.

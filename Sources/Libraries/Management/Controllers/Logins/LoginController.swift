@@ -91,11 +91,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     await refresher.forgetOldResults()
     var problems: [String: String] = await logouts.save(keeping: Set(withCookies.map(\.policy)))
     problems.merge(await providers.keep(local)) { $1 }
-    let older: [NodeName] = state.local.isEmpty ? [] : OlderNodeGuards.nodes(in: cluster.view)
     for login in state.all where state.local.contains(login.policy) {
-      if let node = older.first {
-        problems[login.policy] = problems[login.policy] ?? "\(node) closes its Gateways; upgrade that node"
-      }
       let needsCrypt: Bool = login.passwords?.hashes.values.contains { $0.hasPrefix("$") && !$0.hasPrefix("$apr1$") } ?? false
       if needsCrypt, !PasswordHash.hasCrypt { problems[login.policy] = PasswordHash.lackOfCrypt }
       let lack: String? = names.contains(login.keyName) && keySources[login.keyName] == nil ? keyTroubles[login.policy] : nil

@@ -186,7 +186,7 @@ package actor ReleaseController: NodeComponent {
     return true
   }
 
-  /// A holder of an older version removes a Canary without its record.
+  /// Versions before 0.2.0 removed a Canary without its record, which may still be stored.
   private func removeIfOrphaned(_ record: ReleaseRecord, _ control: ControlState) async {
     guard control.objects[RecordKey(record.canary)] == nil else { return }
     var change = AuxiliaryChange()

@@ -24,13 +24,6 @@ public struct TrialPlanner: Sendable {
     access = ConnectedCluster(cluster, system: system, clock: clock)
   }
 
-  /// Why a trial has to wait. An older node would neither count for it nor, as the leader, judge it.
-  public func obstacle() async -> String? {
-    let older = await cluster.viewOnceHeard(forCommandVersion: MeshRecords.commandVersion).liveOlderNodes
-    guard !older.isEmpty else { return nil }
-    return "the version of \(older.map(\.string).joined(separator: ", ")) knows no trials; upgrade every node"
-  }
-
   /// - Parameter changed: the objects that differ from those of `control`.
   public func plan(_ changed: [MeshObject], seconds: Int, on named: [NodeName], over control: ControlState) async throws
     -> Trial

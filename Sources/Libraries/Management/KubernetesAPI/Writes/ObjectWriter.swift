@@ -211,14 +211,6 @@ struct ObjectWriter {
   /// False when an object was written meanwhile. Either way, this node then has what was decided.
   private mutating func commit(_ transaction: Transaction, about name: ObjectName, isDryRun: Bool) async throws -> Bool {
     guard !transaction.isEmpty else { return true }
-    if transaction.control.auxiliary.revision == .zero {
-      let view = await node.cluster.viewOnceHeard(forCommandVersion: AuxiliaryStore.commandVersion)
-      let behind = view.nodes(belowCommandVersion: AuxiliaryStore.commandVersion).map(\.string)
-      guard behind.isEmpty else {
-        throw StatusError(
-          .unavailable, "the first write needs this version on all nodes; start or upgrade \(behind.joined(separator: ", "))")
-      }
-    }
     let change = try transaction.change(author: "\(user.name) at node \(node.cluster.local.name)", isDryRun: isDryRun)
     let reply = try await node.configuration.submit(change, deadline: .now + KubernetesLimits.writeTimeout)
     let findings = user.visible(reply.findings)
