@@ -6,7 +6,7 @@ public enum CertificateDefect: String, Sendable, CustomStringConvertible {
   case expired = "has expired"
   case notYetValid = "is not valid yet"
 
-  /// Nil for a certificate that is valid at `now`, in seconds since 1970.
+  /// Finds the certificate's defect at `now`, in seconds since 1970. Returns nil if the certificate is valid.
   public init?(of certificate: Certificate?, at now: Int64) {
     guard let certificate else {
       self = .missing

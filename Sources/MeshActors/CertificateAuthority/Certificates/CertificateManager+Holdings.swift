@@ -4,7 +4,7 @@ import Networking
 extension CertificateManager {
   /// Everything the node proves itself with at one moment.
   public struct Holdings: Sendable {
-    /// Holdings overtake each other on their way to those who use them: earlier ones must not replace later ones.
+    /// When the holdings were taken. They can reach their users out of order, and older ones must not replace newer ones.
     public let takenAt = ContinuousClock.now
     public var node: NodeIdentity
     public var workloads: [AccountKey: WorkloadIdentity]

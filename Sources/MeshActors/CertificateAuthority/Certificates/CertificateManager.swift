@@ -19,11 +19,11 @@ public actor CertificateManager {
   private var workloads: [AccountKey: WorkloadIdentity] = [:]
   private var wanted: [AccountKey: WorkloadKey] = [:]
   private var wantedVersion: UInt64 = 0
-  /// `uncertified` when it was last looked at.
+  /// The value of `uncertified` at the last check.
   private var lastUncertified: Set<AccountKey> = []
   /// Certificates with a request in flight: `run` and `want` never ask twice for one.
   private var underWay: Set<String> = []
-  /// Whether the authority has put its name under this node's certificate since the start.
+  /// Whether this node has signed its own certificate, which the holder of the role has yet to replace.
   private var isSelfIssued: Bool
   /// Accounts whose certificates this node has signed, until the holder of the role replaces them.
   private var selfSigned: Set<AccountKey> = []
@@ -33,7 +33,7 @@ public actor CertificateManager {
   private let news: Wakeup = Wakeup()
   /// The authority that an operator has brought.
   private var secret = AuthoritySecret()
-  /// Roots of those before it, until no certificate is left that needs them.
+  /// The roots of the operator's former authorities. They are kept until no certificate needs them.
   private var formerRoots: [Certificate]
   /// The operator's authority that the workers have been told to trust; 0: none.
   private var trustedOperator: UInt64 = 0
@@ -77,7 +77,7 @@ public actor CertificateManager {
 
   /// Follows the trust bundle and renews until cancelled.
   public func run() async {
-    // Apart from the renewals: those may wait for a node that is gone, while a forgotten one is refused at once.
+    // Trust is followed in its own task: a renewal may wait for a dead node, but a forgotten one must be refused at once.
     async let following: Void = followTrustChanges()
     async let watching: Void = watchValidity()
     async let waking: Void = news.signal(atChangesOf: cluster)
@@ -98,7 +98,7 @@ public actor CertificateManager {
     _ = await (following, watching, waking)
   }
 
-  /// Each attempt costs the CA a signature, and nodes that start together all wait for it.
+  /// The pauses between attempts. Each attempt costs the CA a signature, and nodes that start together all wait for it.
   private static let retries: Backoff = Backoff(from: .milliseconds(50), upTo: .milliseconds(250))
 
   private var isAtRest: Bool {
@@ -139,7 +139,7 @@ public actor CertificateManager {
     await changed(holdings)
   }
 
-  /// Something is lacking that has not been lacking for long.
+  /// Whether to retry quickly, because a certificate is missing and no failure has lasted yet.
   private var pollsFast: Bool {
     (isSelfIssued || awaitsCertificates) && troubles.lasting == nil
   }
@@ -151,7 +151,7 @@ public actor CertificateManager {
 
   private var awaitsCertificates: Bool { uncertified.contains { denial(of: $0) == nil } }
 
-  /// The grant of a worker node may be narrowed while its workloads run.
+  /// Why this worker node may not host the account, if so. Its grant may be narrowed while its workloads run.
   private func denial(of account: AccountKey) -> DeniedAct? {
     guard asWorker != nil else { return nil }
     return cluster.view.control.rights.denial(
@@ -171,7 +171,7 @@ public actor CertificateManager {
     }
   }
 
-  /// The CA or the trust domain has changed while the account had no workload here, so that peers may refuse its certificate.
+  /// Whether peers may refuse a stored certificate, because the CA or trust domain changed while the account was unused.
   private func isOutdated(_ stored: WorkloadIdentity) -> Bool {
     guard let leaf = stored.leaf else { return false }
     return isOfFormerDomain(stored) || issuers.isOfFormerAuthority(leaf, in: cluster.view)
@@ -188,7 +188,7 @@ public actor CertificateManager {
     return "the certificate of service account \(account) \(defect)" + (troubles["\(account)"].map { "; \($0)" } ?? "")
   }
 
-  /// Apart from the renewals, which wait for other nodes: a certificate expires, or a clock is set, at any moment.
+  /// Checks validity apart from the renewals, which wait for other nodes: an expiry or a clock change can come at any time.
   private func watchValidity() async {
     while !Task.isCancelled {
       do {
@@ -268,10 +268,10 @@ public actor CertificateManager {
   }
   private var operatorRoots: [Certificate] { issuers.operatorRoots }
 
-  /// Trusts what an operator brings before anything is signed by it, and what it takes the place of until that is needed no more.
+  /// Trusts an operator's new authority before it signs anything, and the former one until no certificate needs it.
   private func followOperator() async {
     let view = cluster.view
-    // This node may still be reading what it knew.
+    // After a start, this node may still be replaying its log.
     guard view.control.trust.version.number >= trust.version, view.control.applied.index > .zero else { return }
     switch secret.news(in: view.control, secrets: cluster.secrets, now: clock.seconds) {
     case .same: break
@@ -327,7 +327,7 @@ public actor CertificateManager {
 
   private static let authorityName = "authority"
 
-  /// Under the certificate-authority role: removes certificates of authorities that were renewed, once everybody has the new ones.
+  /// Runs on the holder of the CA role, and removes the old certificates of renewed authorities once all have the new ones.
   private func removeReplacedAuthorities() async {
     let view = cluster.view
     guard view.heldRoles.contains(.certificateAuthority), view.hasRenewedAuthorities else { return }
@@ -352,7 +352,7 @@ public actor CertificateManager {
   private func renewDue() async {
     let now = clock.seconds
     schedule.leavingAuthorities = cluster.view.leavingAuthorities
-    // The certificate of the first start was this node's own word; the holder of the role gives it its own.
+    // A certificate that this node has signed itself is replaced by one from the holder of the role.
     if isSelfIssued, !source.standsIn { await once(Self.nodeName) { await self.renewNode() } }
     for key in wanted.keys.sorted() where denial(of: key) == nil {
       let isReplaced = workloads[key].map(isOfFormerDomain) == true || selfSigned.contains(key) && !source.isUnanswered

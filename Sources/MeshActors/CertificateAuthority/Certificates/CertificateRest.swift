@@ -4,10 +4,10 @@ import Networking
 /// How seldom certificates are looked at while nothing is lacking and the cluster does not change.
 enum CertificateRest {
   static let renewalInterval: Duration = .seconds(5)
-  /// Bounds how long a clock that was set goes unnoticed.
+  /// The time between two checks of validity. It bounds how long a change of the clock goes unnoticed.
   static let validityInterval: Duration = .seconds(2)
 
-  /// Whether those intervals are nothing beside the certificates' lives.
+  /// Whether all certificates live so long that these intervals do not matter.
   static func areLongLived(_ leaves: [Certificate?]) -> Bool {
     leaves.allSatisfy { leaf in leaf.map { $0.notAfter - $0.notBefore >= 1_800 } ?? false }
   }

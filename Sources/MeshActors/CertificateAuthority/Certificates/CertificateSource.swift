@@ -8,7 +8,7 @@ import Transport
 /// Gets this node's certificates signed: by the holder of the certificate-authority role, or by this node's own CA while no
 /// holder answers. All nodes trust the CA of a control node already, so that gives it no new right.
 final class CertificateSource: Sendable {
-  /// An election and the move of the role are over by then.
+  /// How long the holder has to answer. An election and the move of the role are over by then.
   private static let timeout: Duration = .seconds(3)
 
   private let cluster: ClusterRuntime
@@ -16,7 +16,7 @@ final class CertificateSource: Sendable {
   private let authority: NodeAuthority
   private let lifetimes: IssuedLifetimes
   private let clock: WallClock
-  /// When the first of the requests began that no holder has answered since.
+  /// The start of the first request since a holder last answered.
   private let unansweredSince: Mutex<ContinuousClock.Instant?> = Mutex(nil)
 
   init(
@@ -52,7 +52,7 @@ final class CertificateSource: Sendable {
     return known.filter { $0.isValid(at: now) }.map { $0.notAfter - now }.max() ?? 0
   }
 
-  /// Peers refuse such a node, and what it would sign.
+  /// Whether this node's clock is far from those of all live peers. They would refuse the node and all that it signs.
   private func hasWrongClock(_ view: ClusterView) -> Bool {
     let differing = view.clockLeads.filter { $0.value.magnitude > TLSLimits.certificateBackdateSeconds }
     return !differing.isEmpty && view.aliveNodes.allSatisfy { $0 == cluster.local.name || differing[$0] != nil }

@@ -5,7 +5,7 @@ import Networking
 /// Tells which CA has signed a certificate of this node, while an operator's CA comes or goes.
 struct LeafIssuers {
   let operatorAuthority: OperatorAuthority?
-  /// Of the operator's CAs before it.
+  /// The roots of the operator's former CAs.
   let formerRoots: [Certificate]
   let trust: TrustBundle
 
@@ -20,7 +20,7 @@ struct LeafIssuers {
       if let operatorAuthority, leaves.allSatisfy({ operatorAuthority.hasIssued($0) }) {
         operatorAuthority.id
       } else {
-        // Some by this, some by that: then none stands alone.
+        // `.max` stands for a mix of issuers, so that no CA counts as the only one in use.
         leaves.contains { isOfOperator($0) } ? .max : 0
       }
     var use: AuthorityUse = AuthorityUse(trusted: trusted, certified: certified)
@@ -28,7 +28,7 @@ struct LeafIssuers {
     return use
   }
 
-  /// Whether another CA than that which signed it is to do so now.
+  /// Whether the certificate has to be renewed because another CA signs now.
   func isOfFormerAuthority(_ leaf: Certificate, in view: ClusterView) -> Bool {
     if let operatorAuthority { return !operatorAuthority.hasIssued(leaf) && view.maySign(operatorAuthority.id) }
     return !formerRoots.isEmpty && isOfOperator(leaf)

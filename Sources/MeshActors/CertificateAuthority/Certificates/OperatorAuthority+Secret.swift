@@ -12,7 +12,7 @@ extension OperatorAuthority {
     try self.init(files: secret.data, now: now)
   }
 
-  /// What keeps changed objects from being this cluster's authority.
+  /// Returns an error for each changed object that should hold the operator's authority and is unusable.
   static func findings(for changed: [MeshObject], now: Int64) -> [Finding] {
     changed.compactMap { object in
       do throws(FileError) {
@@ -31,7 +31,7 @@ extension OperatorAuthority {
 struct AuthoritySecret {
   enum News {
     case same
-    /// Nil: the nodes' own authorities sign.
+    /// The Secret has changed. Without an operator's authority, the nodes' own authorities sign.
     case changed(OperatorAuthority?)
     case unusable(String)
   }
@@ -42,7 +42,7 @@ struct AuthoritySecret {
   mutating func news(in control: ControlState, secrets: SecretSeal, now: Int64) -> News {
     let stored = control.objects[OperatorAuthority.secret]
     let borrowed = secrets.borrowed?[OperatorAuthority.secret]
-    // Without the key it is not known what is in it.
+    // The Secret's content is unknown until this node has the key of the Secrets, or a borrowed copy.
     let isKnown = stored == nil || secrets.isShared || borrowed?.version == stored?.version.number
     guard stored?.version != version || wasUnusable, isKnown else { return .same }
     wasUnusable = false
@@ -60,7 +60,7 @@ struct AuthoritySecret {
       version = stored.version
       return .changed(authority)
     } catch {
-      // Looked at again: a clock that is behind takes a new certificate for one of the future.
+      // The Secret is read again next time: to a clock that is behind, a new certificate is not valid yet.
       wasUnusable = true
       return .unusable("the authority in the Secret istio-system/cacerts cannot be used: \(error)")
     }

@@ -2,17 +2,17 @@ import Cluster
 import Networking
 import Primitives
 
-/// When a node's certificates are renewed: at half of their life, and at once when they are not valid now, or the cluster trusts their
-/// authority no more, or soon will not.
+/// When a node's certificates are renewed: at half of their life, and at once when they are not valid now, or the cluster
+/// trusts their authority no more, or soon will not.
 struct RenewalSchedule {
   private var generator: SeededGenerator
-  /// How much later than that each one is renewed, as a share of the most.
+  /// How long after its half life each certificate is renewed, as a share of the longest delay.
   private var jitter: [String: Double] = [:]
-  /// The version of the trust bundle under which each was last found good.
+  /// The version of the trust bundle under which each certificate was last verified.
   private var judgedUnder: [String: UInt64] = [:]
-  /// The epoch of the certificate-authority role under which each was last issued.
+  /// The epoch of the certificate-authority role under which each certificate was last issued.
   private var issuedUnder: [String: UInt64] = [:]
-  /// When each one came, by this node's clock.
+  /// When each certificate arrived, by this node's clock.
   private var receivedAt: [String: Int64] = [:]
   /// Subjects of authorities whose nodes are about to be forgotten.
   var leavingAuthorities: Set<String> = []
@@ -40,7 +40,7 @@ struct RenewalSchedule {
     return now >= leaf.renewalTime(jitter: share)
   }
 
-  /// Other authorities are trusted under the same version of the bundle.
+  /// Has all certificates verified again, for when the trusted authorities change and the bundle's version does not.
   mutating func judgeAgain() { judgedUnder = [:] }
 
   mutating func renewed(_ name: String, epoch: UInt64, at now: Int64? = nil) {

@@ -3,10 +3,10 @@ import Networking
 import Primitives
 import Synchronization
 
-/// The keys for the tokens of one trust domain, put together when somebody first asks: every node has one, and most meshes use no tokens.
+/// The token keys of one trust domain. They are parsed on first use: each node adds a key, and most meshes use no tokens.
 final class LazyKeySet: Sendable {
   private enum State {
-    /// With the last set that was made, whose keys are not read again.
+    /// The set is not made yet. The previous set is kept so that its keys are not parsed again.
     case waiting(after: JSONWebKeySet?)
     case made(JSONWebKeySet?)
   }
@@ -30,7 +30,7 @@ final class LazyKeySet: Sendable {
     }
   }
 
-  /// Nil without any key. A set that stays is the same object, by which requests know the tokens that were verified with it.
+  /// The key set, or nil without keys. An unchanged set stays the same object, by which requests recognize verified tokens.
   var value: JSONWebKeySet? {
     state.withLock { state in
       switch state {

@@ -6,7 +6,7 @@ import Primitives
 public struct SPIFFEBundle: Hashable, Sendable {
   /// The domain's CAs, each once, in the bundle's order; empty in a bundle without X.509 keys.
   public let authorities: [Certificate]
-  /// Keys of its tokens, each a JWK, unchecked.
+  /// The keys that sign the domain's tokens, as unchecked JWKs.
   public let tokenKeys: [JSONValue]
   /// The bundle's sequence number, only for display. The bundle fetched last counts, since a domain that was built anew starts
   /// at one.
@@ -47,7 +47,7 @@ public struct SPIFFEBundle: Hashable, Sendable {
     key["use"]?.string == "x509-svid" && ["RSA", "EC", "OKP"].contains(key["kty"]?.string ?? "")
   }
 
-  /// X509-SVID 6.1: one certificate, of an authority.
+  /// Reads a key's certificate. X509-SVID 6.1 requires exactly one, which must be a CA.
   private static func authority(_ key: JSONValue, at index: Int) throws(SPIFFEBundleError) -> Certificate {
     let place = "keys[\(index)].x5c"
     guard let chain = key["x5c"]?.array else { throw SPIFFEBundleError("\(place): a list of one certificate is expected") }

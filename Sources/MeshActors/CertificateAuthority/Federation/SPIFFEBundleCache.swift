@@ -3,15 +3,15 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// Keeps the SPIFFE bundles that the mesh's configuration names (Istio, `caCertificates[].spiffeBundleUrl`): asks for each as often
-/// as it wants to be asked, keeps the last good one, in memory and on the disk, and hands on what has changed.
+/// Keeps the SPIFFE bundles that the mesh's configuration names (Istio, `caCertificates[].spiffeBundleUrl`): asks for each as
+/// often as it wants to be asked, keeps the last good one, in memory and on the disk, and hands on what has changed.
 public struct SPIFFEBundleCache: Sendable {
   /// Authorities by the URL that they were fetched from.
   public typealias Authorities = [HTTPURL: [Certificate]]
 
   /// The cache's content at one moment.
   public struct Holdings: Hashable, Sendable {
-    /// Later ones have higher numbers.
+    /// The version grows with each change, so that older holdings never replace newer ones.
     public var version: UInt64 = 0
     public var authorities: Authorities = [:]
     /// Keys that tokens of the domain are signed with, as its bundle has them.
@@ -70,7 +70,7 @@ public struct SPIFFEBundleCache: Sendable {
 
   public var statuses: [DocumentStatus<SPIFFEBundle>] { get async { await documents.statuses } }
 
-  /// Makes these all the bundles that are kept. Returns when what the disk remembers of new ones is handed on.
+  /// Replaces the set of wanted bundles. Returns when the stored copies of the new ones have been handed on.
   public func want(_ urls: [HTTPURL]) async {
     await documents.want(Dictionary(urls.map { (DocumentSource(at: $0), ClientLimits.time) }) { first, _ in first })
   }

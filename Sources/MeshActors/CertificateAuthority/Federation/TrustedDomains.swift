@@ -8,11 +8,11 @@ public struct TrustedDomains: Sendable {
   public struct Domain: Sendable {
     public var authorities: [Certificate]
     fileprivate let keys: LazyKeySet
-    /// nil where nobody signs tokens.
+    /// The keys that sign the domain's tokens; nil if it has none.
     public var tokenKeys: JSONWebKeySet? { keys.value }
   }
 
-  /// The mesh's own.
+  /// The name of the mesh's own trust domain.
   public let own: String
   private let trust: TrustBundle
   private let written: SnapshotSettings.WorkloadTLS
@@ -62,12 +62,12 @@ public struct TrustedDomains: Sendable {
 
   public func isForeign(_ domain: String) -> Bool { trust.foreign[domain] != nil }
 
-  /// Whether both were made of the same.
+  /// Whether both values were made from the same inputs.
   func isSame(as other: TrustedDomains) -> Bool {
     own == other.own && trust == other.trust && written == other.written && bundles == other.bundles
   }
 
-  /// Those that are wanted, by the issuers that RequestAuthentications name: `spiffe://` and the trust domain.
+  /// Returns the wanted key sets by issuer. RequestAuthentications name an issuer as `spiffe://` and the trust domain.
   func keySets(for wanted: [TokenRule.KeySource]) -> [TokenRule.KeySource: JSONWebKeySet] {
     var sets: [TokenRule.KeySource: JSONWebKeySet] = [:]
     for (name, domain) in domains {

@@ -6,7 +6,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// What one state of the log says about the accounts and certificates that the cluster orders. It needs no key, so any node reads it.
+/// What one state of the log says about ordered certificates and their accounts. It needs no key, so any node reads it.
 public struct CertificateRecords: Sendable {
   package static let orders: MeshRecords.Kind = .kept("Issuance")
   package static let accounts: MeshRecords.Kind = .kept("Registration")
@@ -14,9 +14,9 @@ public struct CertificateRecords: Sendable {
 
   package let control: ControlState
   public let plan: CertificatePlan
-  /// By Certificate, also of those that are gone.
+  /// The state of each Certificate's issuance, including Certificates that were deleted.
   package let issuances: [ObjectKey: Issuance]
-  /// By issuer, the latest version among its certificates.
+  /// The latest version among the Certificates of each issuer.
   private let certificateVersions: [ObjectKey: UInt64]
 
   public init(_ control: ControlState) { self.init(control, after: nil) }
@@ -51,7 +51,7 @@ public struct CertificateRecords: Sendable {
     return CertificatePlan(objects, teams: control.rights.teamNames)
   }
 
-  /// Differs between two states whose records differ.
+  /// Returns a number that changes whenever the record of an order or an account does.
   public static func version(in control: ControlState) -> UInt64 {
     [orders, accounts].flatMap { control.auxiliary.mesh[$0].values }.reduce(0) { $0 &+ $1.version.number }
   }
@@ -70,7 +70,7 @@ public struct CertificateRecords: Sendable {
     control.auxiliary.mesh[Self.accounts][Self.accounts.key(issuer)].map { AccountRecord(record: $0.bytes) } ?? AccountRecord()
   }
 
-  /// Changes with whatever could change the account.
+  /// Returns a fingerprint of the issuer and its Secrets, which changes with anything that could change the account.
   package func request(of issuer: CertificatePlan.Issuer) -> String {
     let secrets = [issuer.spec.acme?.key, issuer.spec.acme?.binding?.key].compactMap { $0.map(issuer.secret) }
     return "\(([issuer.key] + secrets).map(version))"
@@ -78,7 +78,7 @@ public struct CertificateRecords: Sendable {
 
   package func certificateVersion(of issuer: ObjectKey) -> UInt64 { certificateVersions[issuer] ?? 0 }
 
-  /// Nil while a new attempt is due at once.
+  /// Returns the issuer's account record, or nil if it is outdated and a new registration is due.
   package func currentRegistration(of issuer: CertificatePlan.Issuer) -> AccountRecord? {
     let stored = registration(of: issuer.key)
     return stored.isCurrent(for: request(of: issuer), certificateVersion: certificateVersion(of: issuer.key)) ? stored : nil
@@ -86,7 +86,7 @@ public struct CertificateRecords: Sendable {
 
   // MARK: Certificates
 
-  /// Nil for one that is gone or cannot be ordered. It lacks the validations of other certificates.
+  /// Returns what to order for a Certificate, without the validations of others; nil if it is gone or cannot be ordered.
   package func goal(of key: ObjectKey) -> IssuanceGoal? {
     guard let certificate = plan.certificates[key], certificate.obstacle == nil, let issuer = plan.issuers[certificate.issuer],
       let account = issuer.spec.acme
@@ -114,7 +114,7 @@ public struct CertificateRecords: Sendable {
     return goal
   }
 
-  /// Authorities call ports 80 and 443. Where a gateway has neither, something before it may lead them to another.
+  /// The challenges that gateways can answer. CAs call ports 80 and 443; without those, a router may forward to other ports.
   private func gatewayKinds(for certificate: CertificatePlan.Certificate) -> [ChallengeKind] {
     let ports: CertificatePlan.Ports = plan.ports(for: certificate)
     let usual: [ChallengeKind] = (ports.plain.contains(80) ? [.http] : []) + (ports.secure.contains(443) ? [.tls] : [])
@@ -138,7 +138,7 @@ public struct CertificateRecords: Sendable {
 }
 
 extension MeshRecords.Kind {
-  /// In no namespace that exists, so that a team's full quota stops no renewal halfway.
+  /// The key of an object's record. It lies in no real namespace, so that a team's full quota stops no renewal halfway.
   package func key(_ object: ObjectKey) -> RecordKey { key(namespace: "@\(object.namespace)", name: object.name) }
 }
 
@@ -156,7 +156,7 @@ extension GatewayChallenge {
 }
 
 extension CertificatePlan.Certificate {
-  /// A team proves names only at its own gateways: a shared one has the names of others.
+  /// The namespace whose gateways answer a team's challenges. A shared gateway would let it prove the names of others.
   package var gatewayNamespace: String? { isOfTeam ? key.namespace : nil }
 }
 

@@ -18,14 +18,14 @@ public struct CertificateReports: Sendable {
 
   public var all: [CertificateReport] { ledger.plan.certificates.keys.sorted().compactMap(report) }
 
-  /// Of an Issuer, a ClusterIssuer or a Certificate.
+  /// Returns the status of an Issuer, a ClusterIssuer or a Certificate.
   public func status(of key: ObjectKey) -> YAMLNode? {
     guard let issuer = ledger.plan.issuers[key] else { return report(of: key)?.status }
     let registration = ledger.currentRegistration(of: issuer)
     return .status(ofAccount: registration?.url, problem: issuer.spec.obstacle ?? registration?.problem ?? standstill)
   }
 
-  /// Certificates that `status` names.
+  /// The most certificates that `status` lists by name.
   private static let namedMax: Int = 10
 
   /// Certificates that are missing, or whose renewal fails.
@@ -50,7 +50,7 @@ public struct CertificateReports: Sendable {
     return problems
   }
 
-  /// About the certificates for a host that are not in order.
+  /// Returns a note for each certificate of the host that is not ready or has a problem.
   public func notes(about host: String) -> [String] {
     all.filter { report in (!report.ready || report.problem != nil) && report.names.contains { HostName.covers($0, host) } }
       .map(\.note)
@@ -75,7 +75,7 @@ public struct CertificateReports: Sendable {
     (report.failures, report.problem) = (issuance.failures, issuance.problem)
     guard issuance.order != nil || report.renewalTime ?? 0 <= now else { return report }
     if let reason = standstill ?? ledger.hindrance(to: certificate, in: view) {
-      // An account is registered within moments.
+      // A pending registration is progress and no problem, since it takes only moments.
       let account = ledger.plan.issuers[certificate.issuer].map(ledger.currentRegistration)
       if standstill == nil, account??.url == nil, account??.problem == nil {
         report.progress = "registering the account"

@@ -5,9 +5,9 @@ import MeshObjects
 import Networking
 import Primitives
 
-/// Reads the Secrets of issuers and certificates, and words those that the cluster writes.
+/// Reads the Secrets of issuers and certificates, and builds those that the cluster writes.
 package struct IssuedSecrets {
-  /// Marks what the cluster has written: the URL of the issuing authority, or one of the two words.
+  /// The annotation on Secrets that the cluster has written. Its value is the CA's URL, `account` or `temporary`.
   private static let mark: String = "mesh-node.io/acme"
   private static let account: String = "account"
   private static let temporary: String = "temporary"
@@ -21,7 +21,7 @@ package struct IssuedSecrets {
     self.seal = seal
   }
 
-  /// An older version would be a certificate nearer to its end, or the key of another account.
+  /// Whether a rollback leaves this Secret alone. It would bring back an older certificate, or another account's key.
   static func outlastsRollback(_ key: RecordKey, in control: ControlState) -> Bool {
     guard key.kind == ObjectKind.secret.rawValue, let stored = control.objects[key] else { return false }
     return (try? MeshObject.decode(canonical: stored.bytes))?.meta.annotations[mark] != nil
@@ -68,7 +68,7 @@ package struct IssuedSecrets {
     }
   }
 
-  /// One that cert-manager has got from an issuer of this name stays until its renewal.
+  /// Returns the Secret's certificate if it fits. One that cert-manager got from an issuer of this name stays until renewal.
   package func held(_ certificate: CertificatePlan.Certificate, from server: String) -> Issuance.Held? {
     guard let (meta, secret) = open(certificate.secret), let key = key(of: certificate),
       let leaf = secret.certificateChain.flatMap({ try? Certificate.parse(pem: $0) })?.first, certificate.fits(leaf, key)
@@ -79,7 +79,7 @@ package struct IssuedSecrets {
     return Issuance.Held(notBefore: leaf.notBefore, notAfter: leaf.notAfter, identifier: origin == nil ? nil : identifier)
   }
 
-  /// Nil unless an authority has issued what the Secret holds.
+  /// Returns the chain and key in the Secret, or nil unless the cluster has got them from an authority.
   package func files(of certificate: CertificatePlan.Certificate) -> (chain: [UInt8], key: [UInt8])? {
     guard let (meta, secret) = open(certificate.secret), let origin = meta.annotations[Self.mark], origin != Self.temporary,
       let chain = secret.certificateChain, let key = secret.privateKey
@@ -117,7 +117,7 @@ package struct IssuedSecrets {
     package let source: ConfigSource
   }
 
-  /// Keeps what else the Secret has, such as the `ca.crt` by which a gateway verifies clients.
+  /// Builds a Secret with these values. Its other values stay, such as the `ca.crt` by which a gateway verifies clients.
   private func document(
     _ key: ObjectKey, type: String, _ values: [String: [UInt8]], labels: [String: String], annotations: [String: String]
   ) -> Document {
@@ -142,7 +142,7 @@ extension CertificatePlan.Certificate {
     spec.privateKey.algorithm == .rsa ? .rsa(bits: spec.privateKey.bits) : .ellipticCurve(bits: spec.privateKey.bits)
   }
 
-  /// Some authorities add names, such as the one with `www`.
+  /// Whether the leaf has this key and at least the wanted names. Some authorities add names, such as the one with `www`.
   package func fits(_ leaf: Networking.Certificate, _ key: PrivateKey) -> Bool {
     (try? leaf.publicKey) == key.publicKey && leaf.serverNames.isSuperset(of: spec.names)
   }
