@@ -125,7 +125,7 @@ public distributed actor ConfigActor: MeshActor {
     return .placed(Placed(proposal: proposal, decision: decision, generation: generation))
   }
 
-  /// A node that has crashed starts with a state that may lack the last changes. A refusal passes no log that would notice.
+  /// Waits for the changes that this node may lack after a crash. A refusal skips the log, so nothing else would notice.
   private func catchUp() async throws {
     guard cluster.view.control.roles[.configuration].holder == cluster.local.name else { throw notHolder() }
     guard let leader = cluster.view.raft.leader else {
@@ -135,7 +135,7 @@ public distributed actor ConfigActor: MeshActor {
     hasCaughtUp = true
   }
 
-  /// Waits until a change stands; nil when it has to be decided again.
+  /// Waits until a change is committed. Returns nil if it has to be decided again.
   private func settle(_ placed: Placed) async throws -> ConfigReply? {
     do {
       let outcome = try await placed.proposal.outcome()
@@ -156,7 +156,7 @@ public distributed actor ConfigActor: MeshActor {
     }
   }
 
-  /// Something did not come as foreseen. What was decided on it is refused by the log; what comes next is decided on what is there.
+  /// Drops a forecast that proved wrong. The log refuses the changes based on it, and later ones use the applied state.
   private func startAfresh() {
     pending.forget()
     decoded = DecodedObjects()
@@ -205,7 +205,7 @@ public distributed actor ConfigActor: MeshActor {
     try await proposals.answer(command, for: "")
   }
 
-  /// The same for a person, whom the audit log names.
+  /// Proposes a command on behalf of a person, whom the audit log names.
   public distributed func propose(_ command: [UInt8], for person: String) async throws -> ProposalReply {
     try await proposals.answer(command, for: person)
   }
@@ -239,7 +239,7 @@ public distributed actor ConfigActor: MeshActor {
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
     let sites = otherSites()
     if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
-    // Every node writes its own row after each revision.
+    // Only workload rows outdate the settings. Node rows are ignored, since each node writes its own after every revision.
     if let known = registered,
       view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload }) == false
     {

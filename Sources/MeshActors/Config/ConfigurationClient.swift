@@ -51,7 +51,7 @@ public struct ConfigurationClient: Sendable {
     throw MeshError(.timeout, "nobody could take the change in time\(why); see: mesh-node roles")
   }
 
-  /// Between two looks for a leader. After a power cut all nodes wait here, and must leave the voters their processors.
+  /// Waits between two looks for a leader. After a power cut all nodes wait here, and must leave CPU time to the voters.
   private func pause(until deadline: ContinuousClock.Instant) async throws {
     let time: Duration = await .milliseconds(25) + cluster.gracePeriod / 8
     try await Task.sleep(until: min(deadline, .now + time))
@@ -65,7 +65,7 @@ public struct ConfigurationClient: Sendable {
     }
   }
 
-  /// A call that the deadline cuts short may have run. One to a dead node without a quorum is not made, so that the cause can be told.
+  /// Whether the node is dead and the quorum lost. It is not called then: a timeout would hide the cause and the outcome.
   private func isLost(_ node: NodeName) -> Bool {
     let view = cluster.view
     return !view.quorum.isReachable && view.member(node)?.state.isLive == false

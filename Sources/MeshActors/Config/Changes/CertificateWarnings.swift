@@ -23,7 +23,7 @@ enum CertificateWarnings {
     let findings = CertificateAnalysis.findings(in: gateways + secrets + others) { chain in
       Certificate.problem(ofChain: chain, now: now)
     }
-    // Their places are those of the stored text, which nobody has written.
+    // Line and column are dropped: they refer to the stored text, not to the user's file.
     return findings.map { finding in
       var finding = finding
       (finding.line, finding.column) = (0, 0)
@@ -31,7 +31,7 @@ enum CertificateWarnings {
     }
   }
 
-  /// Leaves out most of what does not concern each other; the analysis reads the rest.
+  /// Whether the gateway's text contains the Secret's name. This cheap test spares the analysis most unrelated pairs.
   private static func mentions(_ gateway: MeshObject, _ secret: MeshObject) -> Bool {
     String(decoding: gateway.canonical, as: UTF8.self).contains(secret.key.name)
   }

@@ -5,9 +5,9 @@ import Primitives
 /// A change of the configuration on its way to the holder of the configuration role.
 public struct ConfigChange: Sendable {
   public enum Operation: Sendable, Hashable {
-    /// Write the objects of these sources; strictly: refuse them for a warning as for an error.
+    /// Writes the objects of these sources. With `isStrict`, a warning refuses them as an error does.
     case apply([ConfigSource], isStrict: Bool)
-    /// Delete objects by name, and those that these sources hold; perhaps leaving out what does not exist.
+    /// Deletes the named objects and those in the sources. With `ignoresMissing`, an absent object is no error.
     case delete([ObjectName], heldBy: [ConfigSource], ignoresMissing: Bool)
     /// Make the configuration what it was at this revision.
     case rollBack(to: UInt64)
@@ -24,9 +24,9 @@ public struct ConfigChange: Sendable {
   public var author: String
   /// The revision that it was planned on: refused on any other. Versions that do not know this take it on any.
   public var expectedRevision: UInt64?
-  /// A change that is sent twice is applied once.
+  /// Identifies the change, so that it is applied once even if it is sent twice.
   public var id: TransactionID
-  /// Committed in the same entry. With it, `apply` may have no sources.
+  /// Auxiliary records that are committed in the same entry. With them, `apply` may have no sources.
   public var auxiliary: AuxiliaryChange?
 
   public struct ObjectName: Codable, Sendable, Hashable {

@@ -9,7 +9,7 @@ extension ConfigReply {
     ]
     for finding in findings where finding.severity == .error {
       guard let right = rights[finding.code] else { continue }
-      // A reason quotes the user's values.
+      // The reason is cut short, since it quotes the user's values.
       return DeniedAct(
         asker, mayNot: "write \(finding.object)", needs: "\(right) (\(finding.code)): \(finding.reason.prefix(512))")
     }

@@ -16,7 +16,7 @@ extension ConfigurationDecision {
       self.init(puts: [], deletes: [], reply: Self.refusal([problem], control))
       return
     }
-    // What comes back is a new generation, and what differs in its generation alone stays.
+    // A restored object gets a new generation. An object that differs only in its generation is not written.
     let puts = target.filter { control.objects[$0.key]?.bytes != $0.value.bytes }
       .filter { !IssuedSecrets.outlastsRollback($0.key, in: control) }
       .map { Self.put($0.key, $0.value.bytes, control, now) }
@@ -36,7 +36,7 @@ extension ConfigurationDecision {
         findings: []))
   }
 
-  /// The same with a warning for each listener that its records take offline.
+  /// Returns this decision with a warning for each listener that it takes offline.
   func warningOfDisplacement(in current: ConfigurationIndex, _ settings: ReferenceRules.Settings, _ secrets: SecretSeal)
     -> ConfigurationDecision
   {
@@ -79,7 +79,7 @@ extension ConfigurationDecision {
     }
   }
 
-  /// A change that does not fit the state (no code of Istio's: there the API server says it).
+  /// The code for a change that does not fit the state. Istio has none, since its API server reports conflicts.
   private static let conflict = Finding.Code.conflict
 
   private static func refusal(_ findings: [Finding], _ control: ControlState) -> ConfigReply {

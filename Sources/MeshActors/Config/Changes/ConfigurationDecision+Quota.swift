@@ -8,7 +8,7 @@ extension ConfigurationDecision {
     var bytes = 0
   }
 
-  /// The same, or a refusal where a team's namespace would grow past its quota.
+  /// Returns this decision, or a refusal if a team's namespace would grow past its quota.
   func withinQuotas(_ change: ConfigChange, _ control: ControlState, _ index: ConfigurationIndex) -> ConfigurationDecision {
     guard reply.isAccepted, !control.rights.teams.isEmpty, case .apply = change.operation else { return self }
     let teams = control.rights.teamNames

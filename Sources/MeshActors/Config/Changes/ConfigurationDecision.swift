@@ -47,7 +47,7 @@ struct ConfigurationDecision {
       if ignoresMissing { keys.removeAll { current[$0] == nil } }
       plan = Plan(deleting: keys, from: &current, settings: settings)
       problems += GatewayDisplacement.findings(deleting: keys, in: current, settings)
-      // What does nothing may well be deleted.
+      // Errors that only say that an object has no effect do not prevent its deletion.
       problems += changeSet.findings.filter {
         $0.severity == .error && $0.code != Finding.Code.unenforcedGuard && !$0.sparesStored
       }
@@ -76,7 +76,7 @@ struct ConfigurationDecision {
     ObjectPut(key: key, bytes: ObjectStamp.write(bytes, over: control.objects[key]?.bytes, at: now))
   }
 
-  /// The answer once the change stands at a revision.
+  /// Returns the reply for a change that was committed at this revision.
   func reply(at revision: UInt64) -> ConfigReply {
     var answer = reply
     answer.revision = revision

@@ -19,7 +19,7 @@ package enum FilterAdmission {
     }
   }
 
-  /// Warnings only: a request may never reach such a line.
+  /// Finds calls of Lua methods that do not exist here. They are only warnings, since no request may ever reach them.
   private static func missingAPI(of filter: ExtensionFilter, in object: MeshObject) throws -> [Finding] {
     guard case .lua(let source) = filter.code else { return [] }
     return MissingLuaAPI(in: source, known: try LuaState.methods()).warnings.map {

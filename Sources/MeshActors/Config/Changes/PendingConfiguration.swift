@@ -2,12 +2,12 @@ import Consensus
 
 /// What the configuration will be once the changes on their way through the log are applied.
 ///
-/// So a change need not wait for the one before it: it is decided on what that one leads to, and its entry names the revision that is
-/// foreseen. Should anything come out otherwise, the log refuses it.
+/// So a change need not wait for the one before it: it is decided on what that one leads to, and its entry names the revision
+/// that is foreseen. Should anything come out otherwise, the log refuses it.
 struct PendingConfiguration {
   private var state: ControlState?
   private var underWay = 0
-  /// Grows with everything that did not come as foreseen.
+  /// Counts how often the forecast was dropped, so that `settle` ignores changes from before that.
   private var generation: UInt64 = 0
 
   /// The state to decide the next change on.
@@ -17,12 +17,12 @@ struct PendingConfiguration {
   mutating func note(_ change: ObjectTransaction, at place: LogIndex, over current: ControlState) -> UInt64 {
     underWay += 1
     if state == nil, underWay == 1 { state = current }
-    // What it was decided on is not what is known now: the next ones are decided on what is there, and refused if that is too little.
+    // A change that was decided on another state ends the forecast. Later ones use the applied state, and may be refused.
     if state?.revision == change.expectedRevision { state?.applyPending(change, at: place) } else { state = nil }
     return generation
   }
 
-  /// A change stands as foreseen. Once all do, there is nothing more to foresee.
+  /// Notes that a change was committed as foreseen. The forecast ends with the last pending change.
   mutating func settle(_ noted: UInt64) {
     guard noted == generation else { return }
     underWay -= 1

@@ -3,7 +3,7 @@ import Sites
 import SnapshotModel
 
 extension ReferenceRules.Settings {
-  /// With the hosts and ports of the services that these sites export.
+  /// Returns these settings with the hosts and ports of the services that the sites export.
   func importing(from sites: [SiteView]) -> Self {
     var settings: Self = self
     for site in sites {

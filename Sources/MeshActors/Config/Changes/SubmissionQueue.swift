@@ -7,7 +7,7 @@ struct SubmissionQueue {
   private var isTaken = false
   private var waiting: [CheckedContinuation<Void, Never>] = []
 
-  /// Takes the turn, or stands in the queue with `wait`. False: it is taken.
+  /// Takes the turn if it is free. On false, the caller has to join the queue with `wait`.
   mutating func tryTake() throws(MeshError) -> Bool {
     guard isTaken else {
       isTaken = true
@@ -22,7 +22,7 @@ struct SubmissionQueue {
 
   mutating func wait(_ continuation: CheckedContinuation<Void, Never>) { waiting.append(continuation) }
 
-  /// Hands the turn to who came next.
+  /// Hands the turn to the change that has waited longest.
   mutating func leave() {
     guard !waiting.isEmpty else {
       isTaken = false

@@ -21,7 +21,7 @@ public struct GuardSurvey: Sendable {
     objects = known.all(in: view.control)
   }
 
-  /// Those that leave something unprotected.
+  /// The gaps in the guards that leave something unprotected.
   public var gaps: [GuardGap] { GuardCoverage(objects, settings: settings).all.filter { $0.effect != .remark } }
 
   public func closedGateways(in view: ClusterView) -> [ClosedGateway] {
@@ -61,7 +61,7 @@ package final class GuardObjects: SnapshotInput {
     }
   }
 
-  /// Decodes those that are newer.
+  /// Returns the state's objects that guards depend on. Only those that the compiler has not seen yet are decoded.
   func all(in control: ControlState) -> [StoredObject] {
     let (revision, objects) = known.withLock { ($0.revision, $0.objects) }
     return control.objects.compactMap { key, record -> StoredObject? in
@@ -77,7 +77,7 @@ package final class GuardObjects: SnapshotInput {
 }
 
 extension ReferenceRules.Settings {
-  /// With the workloads of the registry, and the services that they imply.
+  /// Makes settings with the workloads of the registry and the services that they imply.
   init(registeredIn view: ClusterView, domain: String) {
     self.init(domain: domain)
     workloads = []

@@ -3,12 +3,14 @@ import MeshObjects
 import Networking
 import SnapshotModel
 
-/// Stands between the stored objects and the compiler, and closes each use of the host that this node's cluster file does not grant.
+/// Stands between the stored objects and the compiler, and closes each use of the host that this node's cluster file does not
+/// grant.
 ///
-/// Validation does not suffice: objects may be older than the rules, come back by a rollback, or have passed another node's file.
+/// Validation does not suffice: objects may be older than the rules, come back by a rollback, or have passed another node's
+/// file.
 public struct ConfinedFeed: Sendable {
   public private(set) var rules: HostConfinement
-  /// As they are stored, of the kinds that may use the host.
+  /// The unmodified stored objects of the kinds that may use the host.
   public private(set) var objects: [ObjectKey: StoredObject] = [:]
   /// The first closed use of each object.
   private var closed: [ObjectKey: HostUse] = [:]
@@ -30,7 +32,7 @@ public struct ConfinedFeed: Sendable {
     }
   }
 
-  /// The change for the compiler, with the objects for which other rights make a difference.
+  /// Returns the change with forbidden uses closed. If the rules have changed, it has all objects that may use the host.
   mutating func confine(_ change: DecodedObjects.Change, under rights: Rights) -> DecodedObjects.Change {
     switch change {
     case .everything(let all):
@@ -45,7 +47,7 @@ public struct ConfinedFeed: Sendable {
     }
   }
 
-  /// Whether the rules are others now.
+  /// Records the changed objects and the rights. Returns whether the rules have changed.
   private mutating func take(_ put: [StoredObject], gone: [ObjectKey], _ rights: Rights) -> Bool {
     var new = HostConfinement(rules.grants, rights)
     new.rootNamespace = rules.rootNamespace
@@ -76,7 +78,7 @@ extension HostConfinement {
     self.init(grants, isHardened: rights.isHardened, teams: rights.teamNames)
   }
 
-  /// The roots as files and sockets are opened under these rules.
+  /// The directories under which these rules let objects open files and sockets.
   public var roots: HostRoots {
     confinesAny ? HostRoots(files: grants.fileRoots, sockets: grants.socketRoots, refusesOtherFiles: isHardened) : HostRoots()
   }

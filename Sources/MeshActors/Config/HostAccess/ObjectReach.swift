@@ -7,13 +7,13 @@ import Proxy
 import SnapshotModel
 import Synchronization
 
-/// The addresses that the node's own clients may call for an object: ACME and name servers, OpenID providers, and the servers of key
-/// sets and modules.
+/// The addresses that the node's own clients may call for an object: ACME and name servers, OpenID providers, and the servers
+/// of key sets and modules.
 ///
-/// No object leads them to loopback, the link or a metadata service, and a confined one not to a node either. The cluster file makes
-/// the exceptions.
+/// No object leads them to loopback, the link or a metadata service, and a confined one not to a node either. The cluster file
+/// makes the exceptions.
 public struct ObjectReach: Sendable {
-  /// A provider or a team's own site may lie behind the cluster's gateways.
+  /// The gateway ports that confined objects may call, since a provider or a team's own site may lie behind them.
   private static let webPorts: Set<UInt16> = [80, 443]
 
   private let confinement: @Sendable () -> HostConfinement
@@ -30,7 +30,7 @@ public struct ObjectReach: Sendable {
   ) {
     self.init(
       confinement: {
-        // The served objects are ahead of the log after a start, and behind it later.
+        // The stricter of both rules holds: the served objects are ahead of the log after a start, and behind it later.
         var rules = served.feed.rules
         let logged = cluster.view.control.rights
         rules.isHardened = rules.isHardened || logged.isHardened
@@ -53,7 +53,7 @@ public struct ObjectReach: Sendable {
       let places: [IPAddress] = address.isUnspecified ? own : [address]
       nodes.publicPorts.formUnion(places.map { SocketAddress.ip($0, port: port) })
     }
-    // This node does not know the listeners of others.
+    // This node does not know the listeners of other nodes, so it allows both web ports of their gateways.
     let others: [String] = view.gateways.filter { $0.node != cluster.local.name }.flatMap(\.nodeAddresses)
     for address in others.compactMap({ IPAddress($0) }) {
       nodes.publicPorts.formUnion(webPorts.map { SocketAddress.ip(address, port: $0) })
@@ -63,20 +63,19 @@ public struct ObjectReach: Sendable {
 
   func isTeam(_ namespace: String?) -> Bool { namespace.map { confinement().teams.contains($0) } ?? false }
 
-  /// For logins, key sets and modules. Hardening alone does not confine those: a provider on a node's address would lock all users out.
+  /// Returns the rule for logins, key sets and modules. Hardening alone does not confine those, since a provider on a node's
+  /// address would lock all users out.
   ///
   /// - Parameters:
-  ///   - namespace: of the object; nil where it is no team's.
-  ///   - hosts: the cluster file allows them at any address.
+  ///   - namespace: the object's namespace; nil if it is no team's.
+  ///   - hosts: the hosts that the cluster file allows at any address.
   package func rule(in namespace: String?, allowing hosts: Set<String>) async -> AddressRule {
     await rule(isConfined: isTeam(namespace) && !allowsLocalEndpoints(in: namespace), allowing: hosts)
   }
 
-  /// For an issuer of certificates, which is held to the same rule as a ServiceEntry.
+  /// Returns the rule for an issuer of certificates, which is the same as for a ServiceEntry.
   ///
-  /// - Parameters:
-  ///   - namespace: nil for a ClusterIssuer.
-  ///   - host: that it calls.
+  /// - Parameter namespace: nil for a ClusterIssuer.
   package func rule(ofIssuerIn namespace: String?, calling host: String) async -> AddressRule {
     let isFree: Bool = allowsLocalEndpoints(in: namespace)
     return await rule(isConfined: !isFree, allowing: isFree ? [host] : [])

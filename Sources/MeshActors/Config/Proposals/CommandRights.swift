@@ -6,11 +6,11 @@ import Primitives
 /// The table of who may put which command into the log. The leader applies it to the commands of all other nodes.
 struct CommandRights {
   enum Verdict: Equatable {
-    /// Of a worker node's command, only the part that it may decide.
+    /// The command enters the log. A worker node's command is reduced to the part that the node may decide.
     case propose(ControlCommand)
     /// The command counts as done, and changes nothing.
     case skip
-    /// A member that acts under a role which it has lost does nothing forbidden: it, or this node, has not heard the latest.
+    /// The caller does not hold the role. That is no offence: it or this node has not yet heard that the role has moved.
     case notHolder(Role)
     case denied
   }
@@ -45,7 +45,7 @@ struct CommandRights {
     // A control node vouches that the node proved the token to it, and that this is the authority it offered.
     case .joinByToken(let join): return allowed(if: isControl && Self.keyOfAuthority(join.certificate) != nil)
     case .admitNode(let node) where peerClass == .worker: return move(to: node)
-    // Or it vouches for a node of its cluster file, which has proved the join secret to it.
+    // A control node may also vouch for a node of its cluster file, which has proved the join secret to it.
     case .admitNode(let node): return allowed(if: isControl && control.posture(of: node.name) != .gone)
     case .setPosture(caller, let posture) where peerClass == .worker: return take(posture)
     // Operators issue these commands from any control node.
@@ -62,7 +62,7 @@ struct CommandRights {
     guard wanted.name == caller, let known = control.nodes[caller], let address = IPAddress(wanted.address),
       !control.nodes.values.contains(where: { $0.name != caller && IPAddress($0.address) == address })
     else { return .denied }
-    // Calls to that address go to its workloads. A correct node behind NAT asks for another one, too, so this is no offence.
+    // Only the link's address is taken, since calls to it reach the node's workloads. Behind NAT, another is no offence.
     guard address == linkHost else { return .skip }
     return .propose(
       .admitNode(AdmittedNode(name: caller, address: wanted.address, locality: known.locality, canIssue: known.canIssue)))
@@ -72,13 +72,13 @@ struct CommandRights {
   private func take(_ posture: NodePosture) -> Verdict {
     switch (control.posture(of: caller), posture) {
     case (_, .gone), (.draining, .active): .denied
-    // The next start of a node that has left makes it active.
+    // A drained node stays drained when it leaves, since its next start would otherwise make it active.
     case (.draining, .leaving): .skip
     default: .propose(.setPosture(caller, posture))
     }
   }
 
-  /// A certificate that nobody could use would only fill the bundle.
+  /// Returns the key of a CA certificate, or nil for any other certificate, which would only fill the bundle.
   private static func keyOfAuthority(_ der: [UInt8]) -> PublicKey? {
     guard let certificate = try? Certificate(der: der), certificate.isAuthority else { return nil }
     return try? certificate.publicKey

@@ -3,7 +3,7 @@ import Primitives
 
 /// A change that this node has decided because another node asked for it.
 public struct RemoteDecision: Sendable {
-  /// Writes it into the audit log; never waits.
+  /// Writes a decision into the audit log without waiting.
   public typealias Report = @Sendable (RemoteDecision) -> Void
 
   public enum Subject: Sendable {
@@ -12,9 +12,9 @@ public struct RemoteDecision: Sendable {
   }
 
   public let subject: Subject
-  /// As the certificate of its link names it.
+  /// The node that asked, as the certificate of its link names it.
   public let node: NodeName
-  /// As that node reports it, which nobody else can check; empty where it names nobody.
+  /// The person who asked, by that node's word, which nobody can check. It is empty if the node names nobody.
   public let person: String
 
 }
@@ -33,7 +33,7 @@ public struct AuditedCommand: Sendable {
   /// The node, token or service that it is about.
   public let name: String
   public private(set) var role = ""
-  /// Nodes propose it by themselves all the time, so only its refusal is audited.
+  /// Whether nodes propose the command by themselves all the time. Only the refusal of such a command is audited.
   private(set) var isRoutine = false
 
   init(_ action: String, name: String = "") { (self.action, self.name) = (action, name) }

@@ -8,7 +8,7 @@ import Transport
 
 /// Both ends of a command's way from the node that proposes it to the leader.
 public final class RemoteProposals: Sendable {
-  /// Commands of one worker node that enter the log at once, and then each second. A correct one has a few in its life.
+  /// How many commands a worker node may propose at once, and then per second. A correct node needs a few in its life.
   private static let workerBurst = 10
   private static let workerRate = 1
 
@@ -28,13 +28,13 @@ public final class RemoteProposals: Sendable {
     }
   }
 
-  /// On the leader.
+  /// Runs on the Raft leader, and answers a proposal that another node forwarded.
   func answer(_ bytes: [UInt8], for person: String) async throws -> ProposalReply {
     let outcome = try await take(bytes, for: person)
     return ProposalReply(outcome, applied: cluster.view.control.applied.index)
   }
 
-  /// Judges the command, commits it, and audits either.
+  /// Commits the command if the caller has the right, and audits the commit or the refusal.
   private func take(_ bytes: [UInt8], for person: String) async throws -> Outcome {
     guard let command = try? ControlCommand(decoding: bytes) else {
       throw MeshError(.badArguments, "the command cannot be read; the nodes may run different versions")
@@ -63,7 +63,7 @@ public final class RemoteProposals: Sendable {
     }
   }
 
-  /// No drain or removal of the node may come between the verdict and the command, which would undo it.
+  /// Commits a worker node's command, unless the node was drained or removed since the verdict: it would undo that.
   private func commit(_ command: ControlCommand, ofWorker node: NodeName, judgedOn control: ControlState) async throws
     -> Outcome
   {

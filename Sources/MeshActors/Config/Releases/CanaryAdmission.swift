@@ -5,11 +5,11 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Makes and removes the records of releases in the entry that writes their Canaries. A record that came later would leave a moment in
-/// which a new selector gets all requests.
+/// Makes and removes the records of releases in the entry that writes their Canaries. A record that came later would leave a
+/// moment in which a new selector gets all requests.
 struct CanaryAdmission {
   private(set) var decision: ConfigurationDecision
-  /// Of the change, with those records.
+  /// The auxiliary part of the change, with the records of releases added.
   private(set) var auxiliary: AuxiliaryChange?
   private let control: ControlState
   private var findings: [Finding] = []
@@ -35,7 +35,7 @@ struct CanaryAdmission {
     conclude(isStrict: { if case .apply(_, isStrict: true) = change.operation { true } else { false } }())
   }
 
-  /// A rollback to the selector from before a promotion takes effect at once. By `apply` it may mean a new build under an old name.
+  /// Judges a new selector. A rollback undoes a promotion at once; by `apply`, the old selector may mean a new build.
   private mutating func follow(_ put: ObjectPut, of change: ConfigChange, at now: UInt64, _ selectors: inout SelectorChanges) {
     let service = ObjectKey(kind: .service, namespace: put.key.namespace, name: put.key.name)
     let key = ReleaseRecord.key(of: service)
@@ -78,7 +78,7 @@ struct CanaryAdmission {
     for record in ended where owners[record.service] == nil { remove(record) }
   }
 
-  /// - Parameter former: of a Canary that this one replaces.
+  /// - Parameter former: the release of a Canary that this one replaces.
   private mutating func admit(_ canary: RecordKey, of service: ObjectKey, beside owner: String?, after former: Release?) {
     let object = "Canary \(canary.namespace)/\(canary.name)"
     if control.objects[canary] == nil, control.auxiliary.records[canary] != nil {
@@ -91,7 +91,7 @@ struct CanaryAdmission {
       return
     }
     guard !isWritten(ReleaseRecord.key(of: service)) else { return }
-    // The selector before the change: one that comes with the Canary begins a release.
+    // The record starts from the selector before the change, so a new selector that comes with the Canary begins a release.
     let before = ReleaseRecord.selector(of: service, in: control)
     var release = former ?? Release(canary: canary.name, selector: before.isEmpty ? selector(of: service) : before)
     release.canary = canary.name

@@ -13,7 +13,7 @@ public struct ReleaseRecord: Sendable {
 
   public init(service: ObjectKey, release: Release) { (self.service, self.release) = (service, release) }
 
-  /// nil where the Service has no Canary.
+  /// Reads the Service's release. Returns nil if the Service has no Canary.
   public init?(of service: ObjectKey, in control: ControlState) {
     guard let stored = control.auxiliary.mesh[Self.kind][Self.key(of: service)],
       let release = try? Release(decoding: stored.bytes)
@@ -21,12 +21,12 @@ public struct ReleaseRecord: Sendable {
     self.init(service: service, release: release)
   }
 
-  /// In the order of their Services.
+  /// Returns all releases, sorted by their Services.
   public static func all(in control: ControlState) -> [ReleaseRecord] {
     control.auxiliary.mesh[kind].keys.compactMap(service).sorted().compactMap { ReleaseRecord(of: $0, in: control) }
   }
 
-  /// Outside of the namespace: no quota of a team may keep a release from being taken back.
+  /// The key of a release's record. It is outside the namespace, so that no team's quota can prevent a rollback.
   package static func key(of service: ObjectKey) -> RecordKey { kind.key(name: "\(service.namespace)/\(service.name)") }
 
   package static func service(of key: RecordKey) -> ObjectKey? {
@@ -37,15 +37,15 @@ public struct ReleaseRecord: Sendable {
   package var key: RecordKey { Self.key(of: service) }
   package var put: ObjectPut { ObjectPut(key: key, bytes: release.encoded) }
   public var canary: ObjectKey { ObjectKey(kind: .canary, namespace: service.namespace, name: release.canary) }
-  /// `default/reviews`
+  /// The Service's namespace and name, such as `default/reviews`.
   public var id: String { key.name }
 
-  /// Everything in the log that a decision reads.
+  /// Returns the versions of all records that a decision about this release reads.
   package func versions(in control: ControlState) -> [RecordKey: LogIndex] {
     Dictionary(uniqueKeysWithValues: [key, RecordKey(service), RecordKey(canary)].map { ($0, control.version(of: $0)) })
   }
 
-  /// nil where the Canary is gone, or of a later version.
+  /// Returns the plan that the Canary describes, or nil if the Canary is gone or this version cannot read it.
   public func plan(in control: ControlState) -> ReleasePlan? {
     guard let object = control.objects[RecordKey(canary)].flatMap({ try? MeshObject.decode(canonical: $0.bytes) }),
       case .canary(let written) = object.spec, written.service == service.name
@@ -59,7 +59,7 @@ public struct ReleaseRecord: Sendable {
     return plan
   }
 
-  /// Empty where there is no such Service.
+  /// Returns the Service's selector, which is empty if there is no such Service.
   public static func selector(of service: ObjectKey, in control: ControlState) -> Release.Selector {
     control.objects[RecordKey(service)]?.spec?.selector ?? [:]
   }

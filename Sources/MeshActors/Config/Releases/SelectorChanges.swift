@@ -10,14 +10,14 @@ struct SelectorChanges {
   private let decision: ConfigurationDecision
   private let workloadsIn: (String) -> [WorkloadRecord]
   private var workloads: [String: [WorkloadRecord]] = [:]
-  /// Each forecast looks at a whole namespace, and no other change is made meanwhile. A larger change is an import.
+  /// Limits the forecasts of one change, since each reads a whole namespace while other changes wait. Only imports need more.
   private var forecastsLeft: Int = 50
 
   init(_ decision: ConfigurationDecision, on control: ControlState, workloads: @escaping (String) -> [WorkloadRecord]) {
     (self.decision, self.control, workloadsIn) = (decision, control, workloads)
   }
 
-  /// Nil beyond the limit.
+  /// Returns the forecast for a Service, or nil once this change has used up its forecasts.
   mutating func forecast(of service: ObjectKey) -> SelectorForecast? {
     guard forecastsLeft > 0 else { return nil }
     forecastsLeft -= 1
@@ -26,7 +26,7 @@ struct SelectorChanges {
     return SelectorForecast(of: service, in: control, after: decision, workloads: own)
   }
 
-  /// A Service with a Canary selects one version, so a new route to the subset of another has no endpoints.
+  /// Warns of routes to a subset without endpoints: a Service with a Canary selects only one version.
   mutating func findings(ofRoutes put: ObjectPut, _ records: [ReleaseRecord]) -> [Finding] {
     let owner = ObjectKey(kind: .virtualService, namespace: put.key.namespace, name: put.key.name)
     return records.filter { SubsetRoutes.mayName($0.service, in: put.bytes) }.flatMap { record in
@@ -39,7 +39,7 @@ struct SelectorChanges {
     }
   }
 
-  /// Only warnings: a pipeline may write the Service before it starts the workloads.
+  /// Says what a new selector leads to. Nothing is refused, since a pipeline may write the Service before workloads start.
   ///
   /// - Parameter release: nil for a Service without a Canary.
   mutating func findings(of service: ObjectKey, selecting selector: Release.Selector, _ release: Release?) -> [Finding] {
@@ -48,7 +48,7 @@ struct SelectorChanges {
     }
     guard var release else {
       let old = ReleaseRecord.selector(of: service, in: control)
-      // Without a selector, written endpoints may stand behind it.
+      // A Service without a selector is not judged, since written endpoints may stand behind it.
       guard old != selector, !selector.isEmpty else { return [] }
       let harm = forecast(of: service)?.harm(from: old, to: selector, named: "the new selector")
       return harm.map { [finding(.warning, $0.description)] } ?? []

@@ -16,7 +16,6 @@ public struct SelectorForecast: Sendable {
     case otherProtocol(side: String, port: UInt16, old: PortProtocol, new: PortProtocol)
     case fewWorkloads(side: String, healthy: Int, needed: Int)
 
-    /// With the remedy.
     public var description: String {
       switch self {
       case .noEndpoint(let side): "\(side) has no healthy endpoint"
@@ -32,7 +31,7 @@ public struct SelectorForecast: Sendable {
     }
   }
 
-  /// More would hide the remedy at the end of the sentence.
+  /// The most names in one sentence. More would hide the remedy at its end.
   private static let namedMax: Int = 5
 
   private let service: ObjectKey
@@ -42,10 +41,10 @@ public struct SelectorForecast: Sendable {
   private let change: ConfigurationDecision?
   private let isExported: Bool
 
-  /// It looks at all routes of the mesh.
+  /// The routes to subsets of the Service. Each access reads all routes of the mesh.
   private var routes: SubsetRoutes { SubsetRoutes(to: service, in: control, after: change) }
 
-  /// - Parameter workloads: of the Service's namespace.
+  /// - Parameter workloads: the workloads of the Service's namespace.
   public init(of service: ObjectKey, in control: ControlState, workloads: [WorkloadRecord]) {
     self.init(of: service, in: control, after: nil, workloads: workloads)
   }
@@ -65,22 +64,22 @@ public struct SelectorForecast: Sendable {
     return count < needed ? .fewWorkloads(side: side, healthy: count, needed: needed) : nil
   }
 
-  /// Of a release under way. Routes to the candidate's subset keep their endpoints.
+  /// Returns the harm of aborting a release that is under way. Routes to the candidate's subset keep their endpoints.
   public func harm(ofAborting release: Release) -> Harm? {
     let isServing = release.weight > 0 && !healthy(behind(release, .canary)).isEmpty
     return isServing && healthy(behind(release, .primary)).isEmpty ? .noEndpoint(side: release.names.baseline) : nil
   }
 
-  /// Of a promoted release. In an emergency, few workloads that work are better than many that do not.
+  /// Returns the harm of undoing a promotion. Capacity is not checked: a few working workloads beat many broken ones.
   public func harm(ofUndoing release: Release) -> Harm? {
     let (old, side) = (behind(release, .primary), release.names.baseline)
     if healthy(old).isEmpty { return .noEndpoint(side: side) }
     return harmAtPorts(from: healthy(behind(release, .canary)), to: healthy(old), named: side)
   }
 
-  /// Of a selector that takes effect at once.
+  /// Returns the harm of a selector that takes effect at once.
   ///
-  /// - Parameter kept: further workloads that subsets still reach.
+  /// - Parameter kept: selects further workloads that subsets still reach.
   public func harm(
     from old: Release.Selector, to new: Release.Selector, named side: String, keeping kept: Release.Selector = [:]
   ) -> Harm? {
@@ -124,7 +123,7 @@ public struct SelectorForecast: Sendable {
             .map { record.ports[$0].protocol }
         }
       }
-      // `http` is what a workload says that was told nothing, and any port may be passed on as `tcp`.
+      // `http` and `tcp` prove nothing: the first is a workload's default, and any port may be passed on as the second.
       func declared(_ all: [PortProtocol]) -> PortProtocol? { all.first { ![.http, .auto, .tcp].contains($0) } }
       let (before, after) = (protocols(old), protocols(new))
       if !before.isEmpty, after.isEmpty { return .lostPort(side: side, port.port) }

@@ -3,8 +3,8 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// The routes of a configuration that name a subset of a Service. A release does not split them, and another selector may take their
-/// endpoints away.
+/// The routes of a configuration that name a subset of a Service. A release does not split them, and another selector may take
+/// their endpoints away.
 struct SubsetRoutes: Sendable {
   struct Route: Hashable, Sendable, CustomStringConvertible {
     let owner: ObjectKey
@@ -17,7 +17,7 @@ struct SubsetRoutes: Sendable {
   private var routes: Set<Route> = []
   private var subsets: [(name: String, labels: [String: String])] = []
 
-  /// - Parameter change: one that is yet to be made.
+  /// - Parameter change: a change that is not committed yet, and counts as if it were.
   init(to service: ObjectKey, in control: ControlState, after change: ConfigurationDecision?) {
     self.service = service
     let kinds = [ObjectKind.virtualService.rawValue, ObjectKind.destinationRule.rawValue]
@@ -27,7 +27,7 @@ struct SubsetRoutes: Sendable {
     for put in puts where kinds.contains(put.key.kind) { add(put.bytes) }
   }
 
-  /// Spares the decoding of most objects.
+  /// Whether an object's text may name a subset of the Service. This test spares the decoding of most objects.
   static func mayName(_ service: ObjectKey, in canonical: [UInt8]) -> Bool {
     ["\"\(service.name)", "\"subset"].allSatisfy { canonical.firstRange(of: $0.utf8) != nil }
   }
@@ -48,7 +48,7 @@ struct SubsetRoutes: Sendable {
     }
   }
 
-  /// Those that get requests: a lone destination needs no weight.
+  /// Returns the destinations that get requests. A lone destination needs no weight.
   private static func destinations(of written: VirtualService) -> [VirtualService.Destination] {
     var all: [VirtualService.Destination] = []
     for route in written.http.map(\.route) { all += route.filter { route.count == 1 || $0.weight > 0 }.map(\.destination) }
@@ -60,7 +60,7 @@ struct SubsetRoutes: Sendable {
 
   var all: [String] { routes.map(\.description).sorted() }
 
-  /// Those whose subset has workloads among `before`, and none among `after`.
+  /// Returns the routes whose subset has workloads among `before`, and none among `after`.
   func stranded(before: [WorkloadRecord], after: [WorkloadRecord]) -> [Route] {
     let emptied = subsets.filter { subset in
       func isMember(_ record: WorkloadRecord) -> Bool { subset.labels.allSatisfy { record.labels[$0.key] == $0.value } }

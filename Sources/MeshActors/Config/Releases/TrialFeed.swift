@@ -12,7 +12,7 @@ package struct TrialFeed: SnapshotInput {
   /// The number of the trial that is compiled.
   private var served: UInt64?
   private var objects: [ObjectKey: StoredObject] = [:]
-  /// The keys for which the compiler has something else than it should, since a trial has begun or ended.
+  /// The keys of the objects that the compiler has to get again, because a trial has begun or ended.
   private var stale: Set<ObjectKey> = []
 
   package init(_ local: ClusterLocal) { seat = TrialSeat(node: local.name, life: local.incarnation) }
@@ -28,7 +28,7 @@ package struct TrialFeed: SnapshotInput {
     stale.formUnion(objects.keys)
     (served, objects) = (trial?.number, [:])
     for tried in trial?.objects ?? [] {
-      // Half of a change would be judged for the whole.
+      // One unreadable object drops the whole trial, or a part of the change would be judged in place of all of it.
       guard let object = try? MeshObject.decode(canonical: tried.bytes) else {
         served = nil
         objects = [:]
