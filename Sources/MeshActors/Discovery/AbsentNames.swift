@@ -1,9 +1,10 @@
 import Primitives
 import SnapshotModel
 
-/// Decides when a name without a service gives up its virtual address. A new holder of the discovery role counts from the start.
+/// Decides when a name without a service gives up its virtual address. A new holder of the discovery role counts anew.
 struct AbsentNames {
-  /// Longer than repairs and holidays take. A name that stayed for ever would hide the site's own name of a later day.
+  /// How long an absent name keeps its address: longer than repairs and holidays. Kept for ever, it would hide a name that the
+  /// site uses later.
   static let lifetime: Duration = .seconds(30 * 86_400)
 
   private var deadlines: [String: Instant] = [:]
@@ -11,7 +12,7 @@ struct AbsentNames {
   /// Hosts that teams' ServiceEntries have had, while they hold an address.
   private var hostsOfTeams: Set<String> = []
 
-  /// The hosts that teams' ServiceEntries have left. If those kept their addresses, a team could use up all by changing its hosts.
+  /// Returns the hosts that teams' ServiceEntries have dropped. If they kept their addresses, a team could use up all.
   mutating func abandoned(in snapshot: MeshSnapshot, by teams: Set<String>, hasAddress: (String) -> Bool) -> [String] {
     if teams.isEmpty { return [] }
     var left = hostsOfTeams.filter(hasAddress)
@@ -39,7 +40,7 @@ struct AbsentNames {
         if service.origin != .serviceImport || own == service.host || !absent.contains(own) { deadlines[service.host] = now }
       }
     }
-    // A mark has no time of its own: it goes with the gateway's name, or when something else takes that.
+    // A gateway's mark has no deadline of its own. It ends with the gateway's name, or when something else takes the name.
     for mark in absent where mark.hasPrefix(MeshNames.gatewayMark) {
       let host = String(mark.dropFirst(MeshNames.gatewayMark.count))
       deadlines[mark] = absent.contains(host) || snapshot.names.gatewayHosts.contains(host) ? now + Self.lifetime : now

@@ -7,7 +7,7 @@ import Primitives
 import SnapshotModel
 import Transport
 
-/// Does the work of the discovery role on the node that holds it: gives services their addresses, and watches that all registries agree.
+/// Runs on the holder of the discovery role: gives services their addresses, and watches that all registries agree.
 public distributed actor DiscoveryActor: MeshActor {
   public static let name = "discovery"
   public static let targets = ActorTargets.discovery
@@ -64,7 +64,7 @@ public distributed actor DiscoveryActor: MeshActor {
     return Array(names.sorted().filter { control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax))
   }
 
-  /// Returns when this node has applied it: until then each new row would have the same addresses proposed again.
+  /// Proposes the addresses and waits until this node has applied them, or each new row would propose them again.
   private func allocate(_ allocations: [AddressAllocation], _ epoch: RoleEpoch) async throws {
     guard case .applied = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) else { return }
     await awaitView(of: cluster, after: .addresses, by: .now + Self.applyTimeout) { view in

@@ -2,9 +2,9 @@ import Membership
 import Networking
 import Primitives
 
-/// Keeps a workload in service while the agent that answers its check at another port restarts, as Patroni does beside PostgreSQL.
+/// Keeps a workload in service during a restart of the agent that answers its check at another port, such as Patroni.
 struct AgentGracePeriod {
-  /// HAProxy waits nine seconds in Patroni's example, and a primary keeps its lock for thirty.
+  /// How long the agent may be away. HAProxy waits nine seconds in Patroni's example; a primary keeps its lock for thirty.
   private static let length: Duration = .seconds(10)
 
   private var end: ContinuousClock.Instant?

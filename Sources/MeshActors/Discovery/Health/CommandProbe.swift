@@ -6,8 +6,8 @@ import Primitives
 /// Asks a command whether an application is healthy: exit code 0 says so (Kubernetes, `exec` probes).
 ///
 /// It runs as the node's user, or with the rights that the check names, without the node's descriptors, as the leader of a
-/// process group of its own. What it leaves behind is killed with it, at its end or when its time is over; of what it writes only
-/// the end is kept.
+/// process group of its own. What it leaves behind is killed with it, at its end or when its time is over; of what it writes
+/// only the end is kept.
 package final class CommandProbe: EventHandler {
   private final class Watch: EventHandler {
     weak var probe: CommandProbe?
@@ -128,7 +128,7 @@ package final class CommandProbe: EventHandler {
     settle(.unhealthy(line.map { "\(how): \($0)" } ?? how))
   }
 
-  /// Ends what is left of it. Until it is reaped, its number names nobody else.
+  /// Kills the command's process group and returns the status. Its id cannot be reused before the command is reaped.
   @discardableResult
   private func reap() -> Int32 {
     guard !isReaped else { return 0 }

@@ -2,15 +2,15 @@
 /// `probe`; Kubernetes, readiness probes).
 public struct HealthCheck: Sendable, Hashable {
   public enum Method: Sendable, Hashable {
-    /// The port takes connections.
+    /// The check passes if the port takes connections.
     case tcp
-    /// A socket listens on the port. A connection would start a socket-activated service.
+    /// The check passes if a socket listens on the port. Connecting would start a socket-activated service.
     case listening
-    /// 2xx or 3xx on this path.
+    /// The check passes if this path answers with 2xx or 3xx.
     case http(path: String)
-    /// `SERVING` by the gRPC health-checking protocol; the empty service is the server as a whole.
+    /// The check passes if gRPC's health service answers `SERVING`. An empty service means the whole server.
     case grpc(service: String)
-    /// Exit code 0 of this command, which the node starts.
+    /// The check passes if this command, which the node starts, exits with 0.
     case command([String])
   }
 
@@ -25,17 +25,15 @@ public struct HealthCheck: Sendable, Hashable {
   }
 
   public var method: Method
-  /// Where to ask; nil: at the workload's first port.
+  /// The port to check; nil for the workload's first port.
   public var port: UInt16?
-  /// Any port may answer: an image can declare ports at which nothing listens.
+  /// Whether an answer at any port is enough, since an image can declare ports at which nothing listens.
   public var triesAllPorts: Bool = false
-  /// Whose rights a command has; nil: the node's.
+  /// The user and group that a command runs as; nil for those of the node.
   public var rights: Rights?
-  /// Before the first question.
   public var initialDelay: Duration = .zero
-  /// Between two questions; a workload that is starting or failing is asked sooner.
+  /// The time between two checks. A workload that is starting or failing is checked sooner.
   public var period: Duration = .seconds(1)
-  /// For one answer.
   public var timeout: Duration = .seconds(2)
   /// Good answers in a row that make a workload healthy, and bad ones that make it unhealthy.
   public var successThreshold = 1
@@ -49,7 +47,7 @@ struct HealthTally {
   private var successes = 0
   private var failures = 0
 
-  /// Counts an answer; the verdict when it has just become certain.
+  /// Counts an answer. Returns the new verdict if this answer reaches its threshold.
   mutating func count(_ verdict: HealthVerdict, isHealthy: Bool, _ check: HealthCheck) -> HealthVerdict? {
     switch verdict {
     case .healthy:
@@ -63,7 +61,7 @@ struct HealthTally {
     }
   }
 
-  /// Answers differ from what is published: the next question comes soon.
+  /// Whether the latest answers contradict the published health, so that the next check should come soon.
   func isUndecided(isHealthy: Bool) -> Bool { isHealthy ? failures > 0 : successes > 0 }
 }
 
@@ -73,7 +71,7 @@ struct FirstFailureReport {
   private var pause: Duration
   private var reported: String?
 
-  /// - Parameter gracePeriod: most applications listen by then.
+  /// - Parameter gracePeriod: the time before the first report. Most applications listen by then.
   init(from start: ContinuousClock.Instant, gracePeriod: Duration) {
     next = start + gracePeriod
     pause = gracePeriod
@@ -81,7 +79,7 @@ struct FirstFailureReport {
 
   var hasBegun: Bool { reported != nil }
 
-  /// The pause doubles, since the output of a command may differ each time.
+  /// Whether to report this error now. The pause between reports doubles, since a command's output may differ each time.
   mutating func isDue(_ error: String, at now: ContinuousClock.Instant) -> Bool {
     guard now >= next, error != reported else { return false }
     reported = error

@@ -7,7 +7,7 @@ import Primitives
 
 /// Asks one application whether it is healthy.
 enum HealthProbe {
-  /// - Parameter address: of the port that the workload's check names, or else of its first.
+  /// - Parameter address: the address of the port that the workload's check names, or else of its first port.
   static func probe(_ workload: WorkloadRegistration, at address: SocketAddress?, on loop: EventLoop) async -> HealthVerdict {
     let check = workload.healthCheck
     let verdict = await probe(address, check, on: loop)
@@ -39,7 +39,7 @@ enum HealthProbe {
     }
   }
 
-  /// With SO_REUSEADDR only a listening socket makes `bind` fail, and the bound socket is in nobody's way.
+  /// Detects a listener by binding: with SO_REUSEADDR only a listener makes `bind` fail, and binding disturbs nobody.
   private static func findListener(at address: SocketAddress) -> HealthVerdict {
     do throws(SystemError) { try Listener.checkAvailable(address) } catch {
       return error.code == EADDRINUSE ? .healthy : .unhealthy(error.description)
@@ -73,7 +73,7 @@ package enum HealthVerdict: Hashable, Sendable {
 
 /// 2xx and 3xx are healthy, whatever the page says (Kubernetes, `httpGet` probes).
 enum HTTPHealth {
-  /// A page may be longer: what decides has come by then.
+  /// A long body is cut instead of refused, since only the status decides.
   static let rules = {
     var rules = HTTPClient.Rules(bodyBytesMax: 10 * 1024)
     rules.cutsBody = true

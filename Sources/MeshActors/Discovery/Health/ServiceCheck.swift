@@ -3,7 +3,7 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// A further service of a workload, which leads to it while an HTTP check passes: `db` for the primary, `db-replicas` for the others.
+/// A further service that leads to a workload while an HTTP check passes: `db` for the primary, `db-replicas` for the rest.
 public struct ServiceCheck: Sendable, Hashable {
   public let service: DNSLabel
   public let port: UInt16
@@ -15,7 +15,7 @@ public struct ServiceCheck: Sendable, Hashable {
     WorkloadRow.Label(key: FailoverLabels.key(ofService: service.string), value: FailoverLabels.value(isPassing: isPassing))
   }
 
-  /// The times and thresholds are those of the workload's own check.
+  /// Returns this service's check, with the times and thresholds of the workload's own.
   private func check(like own: HealthCheck) -> HealthCheck {
     var check = own
     check.method = .http(path: path)
@@ -26,7 +26,7 @@ public struct ServiceCheck: Sendable, Hashable {
     await HealthProbe.probe(SocketAddress(endpoint: workload.address, port: port), check(like: workload.healthCheck), on: loop)
   }
 
-  /// Tells of each change until it is cancelled.
+  /// Repeats the check and reports each change of its verdict, until the task is cancelled.
   func watch(
     _ workload: WorkloadRegistration, isPassing first: Bool, on loop: EventLoop, changed: (HealthVerdict) async -> Void
   ) async {

@@ -14,14 +14,14 @@ public final class MovingAddresses: SnapshotInput, SnapshotSubscriber {
   package struct Entry: Sendable {
     package let definition: MovingAddress
     package let address: IPAddress
-    /// This node's listeners there.
+    /// The number of this node's open listeners at the address.
     package var openPorts: Int = 0
     package var portFailure: String?
   }
 
   private struct State {
     var entries: [Entry] = []
-    /// Beyond the limit.
+    /// The addresses beyond `ElectionLimits.addressesMax`, which no node holds.
     var excess: [MovingAddress] = []
     var snapshot: MeshSnapshot?
   }
@@ -33,10 +33,10 @@ public final class MovingAddresses: SnapshotInput, SnapshotSubscriber {
 
   package var entries: [Entry] { state.withLock { $0.entries } }
 
-  /// This node listens at one of the addresses.
+  /// Whether this node listens at one of the addresses.
   public var isServedHere: Bool { entries.contains { $0.openPorts > 0 } }
 
-  /// The node was told to drain while the log could not store that. It ends when the quorum is back.
+  /// Whether the node was told to drain while the log could not store that. Such a drain ends when the quorum is back.
   public var drainsWithoutQuorum: Bool {
     get { unstoredDrain.load(ordering: .relaxed) }
     set { if unstoredDrain.exchange(newValue, ordering: .relaxed) != newValue { changes.signal() } }
@@ -108,7 +108,7 @@ public final class MovingAddresses: SnapshotInput, SnapshotSubscriber {
   }
 }
 
-/// The stances of the nodes, as far as they are believed.
+/// What the nodes' rows say about moving addresses, without the claims that a node has no right to make.
 package struct AddressRows {
   private let view: ClusterView
   private let rows: [(owner: NodeName, stances: [AddressStance])]
@@ -129,7 +129,7 @@ package struct AddressRows {
       && definition.mayBeHeld(byWorkerWith: (gateways[node] ?? []).map { GatewaySite($0, hosts: $0.nodeAddresses) })
   }
 
-  /// This node is among them.
+  /// Returns the nodes that take part in the election for an address, including this one.
   package func peers(for entry: MovingAddresses.Entry) -> [AddressElection.Peer] {
     let bytes = entry.address.bytes
     return rows.compactMap { owner, stances in

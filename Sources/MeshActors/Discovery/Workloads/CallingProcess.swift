@@ -6,10 +6,10 @@ import Primitives
 public struct CallingProcess {
   let id: pid_t
 
-  /// nil when the peer has ended, or its process id is now one of another user: a connection can outlive the process that made it.
+  /// Returns nil if the peer has ended, or another user has its process id now: a connection can outlive its process.
   init?(_ peer: PeerCredentials) {
     id = peer.process
-    // Servers connect as root and give it up afterwards.
+    // A peer that connected as root may have another user now, since servers drop their privileges.
     guard id > 0, let user, user == peer.user || peer.user == 0 else { return nil }
   }
 
@@ -25,7 +25,7 @@ public struct CallingProcess {
     return list
   }
 
-  /// `4711 (name) S 4700 …`; a name may hold blanks and brackets.
+  /// Reads the parent's id from a line like `4711 (name) S 4700 …`. The name may hold blanks and brackets.
   public static func parent(of process: pid_t) -> pid_t? {
     let line = text(process, "stat")
     guard let end = line.lastIndex(of: ")") else { return nil }
@@ -33,7 +33,7 @@ public struct CallingProcess {
     return fields.count > 2 ? pid_t(fields[2]) : nil
   }
 
-  /// The effective one, as in `PeerCredentials`.
+  /// The effective user of the process, as in `PeerCredentials`.
   public var user: uid_t? {
     let line = Self.text(id, "status").split(separator: "\n").first { $0.hasPrefix("Uid:") }
     return line?.split(separator: "\t").dropFirst(2).first.flatMap { uid_t($0) }
@@ -41,8 +41,8 @@ public struct CallingProcess {
 
   var service: String? { Self.service(inControlGroups: Self.text(id, "cgroup")) }
 
-  /// The control group of the innermost systemd service, by its hierarchy and whole path: any user can make a unit or a group of any
-  /// name. nil outside of a service, where a control group has more than one program's processes.
+  /// The control group of the innermost systemd service, by its hierarchy and whole path: any user can make a unit or a group
+  /// of any name. nil outside of a service, where a control group has more than one program's processes.
   ///
   /// - Parameter text: of `/proc/PID/cgroup`.
   static func service(inControlGroups text: String) -> String? {
@@ -71,10 +71,10 @@ public struct Registrar: Sendable, Hashable {
   public let workload: WorkloadKey
   public let account: AccountKey
 
-  /// A process id alone may be another user's by now.
+  /// Whether the peer is this registrar. The user is compared too, since the process id may have been reused.
   public func isSame(as peer: PeerCredentials) -> Bool { process == peer.process && users.registrar == peer.user }
 
-  /// In a hardened cluster, a process of the workload needs one of its users, too.
+  /// Refuses a peer that runs as none of the workload's users, as a hardened cluster requires.
   public func denial(of peer: PeerCredentials, asking server: String) -> DeniedAct? {
     if users.admits(peer.user) { return nil }
     return DeniedAct(
@@ -84,7 +84,7 @@ public struct Registrar: Sendable, Hashable {
 }
 
 extension [Registrar] {
-  /// The registrar that a peer descends from, or else those of its systemd service and user: cron runs the jobs of all users in one.
+  /// Returns the peer's ancestor, or else the registrars of its systemd service and user: cron runs all users' jobs in one.
   public func owning(_ peer: PeerCredentials) -> [Registrar] {
     guard !isEmpty, let caller = CallingProcess(peer) else { return [] }
     if let ancestor = ancestor(of: caller) { return [ancestor] }

@@ -7,14 +7,14 @@ import Primitives
 import SnapshotModel
 import Transport
 
-/// The gateways of this node: those of the cluster file, and those that were added by command. Each is a workload with a row, an
-/// identity and routes.
+/// The gateways of this node: those of the cluster file, and those that were added by command. Each is a workload with a row,
+/// an identity and routes.
 public actor LocalGateways {
   public typealias Remember = @Sendable ([GatewayDefinition]) async throws -> Void
 
   private let cluster: ClusterRuntime
   private let ofFile: [GatewayDefinition]
-  /// One of these takes the place of the file's gateway of its name.
+  /// The gateways that were added by command. Each replaces the cluster file's gateway of the same name.
   private var added: [GatewayDefinition]
   private let remember: Remember
   private let wallMilliseconds: @Sendable () -> UInt64
@@ -40,7 +40,7 @@ public actor LocalGateways {
     self.prepare = prepare
   }
 
-  /// The default gateway comes last: until the others are there, it would serve their Gateways.
+  /// The gateways that may run. The default one comes last, or it would serve the others' Gateways until they are there.
   private var all: [GatewayDefinition] { defined.filter { withheld[$0.key] == nil } }
 
   private var defined: [GatewayDefinition] {
@@ -110,7 +110,7 @@ public actor LocalGateways {
     try await publishAll()
   }
 
-  /// For `status`.
+  /// A sentence for `status` about each gateway that is withheld.
   public var notes: [String] { withheld.map { "the gateway \($0.key) does not run: \($0.value)" }.sorted() }
 
   /// Adds a gateway, or changes the one of its name. Returns when its ports are open.

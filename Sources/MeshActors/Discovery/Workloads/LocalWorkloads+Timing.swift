@@ -1,17 +1,17 @@
 extension LocalWorkloads {
-  /// Times of the health check; a healthy workload is published at once, an unhealthy one taken out soon.
+  /// The times of health checks and withdrawals. A healthy workload is published at once, an unhealthy one taken out soon.
   public struct Timing: Sendable {
-    /// Between two questions while the application is starting, or its answers have changed; never longer than its period.
+    /// The time between checks while the application starts or its answers have changed, unless its period is shorter.
     public var startingInterval: Duration = .milliseconds(100)
     /// How long the first checks fail before that is reported, and the least time between two such reports.
     public var startingGracePeriod: Duration = .seconds(3)
     /// How long a leaving workload waits for all nodes to say that they no longer choose it.
     public var propagation: Duration = .seconds(2)
-    /// How much longer it serves when some node has not said so.
+    /// How much longer a leaving workload serves if some node has not confirmed that.
     public var leaveGrace: Duration = .milliseconds(400)
-    /// How long requests under way may take once nobody chooses it.
+    /// How long requests under way may take once no node chooses the workload.
     public var finishing: Duration = .seconds(5)
-    /// Without a request for so long it has finished: one that was chosen before the others agreed has come by then.
+    /// A leaving workload has finished after this time without a request. Requests routed to it earlier arrive by then.
     public var quiet: Duration = .milliseconds(50)
     /// How long a new registration waits for one of the same name to end.
     public var replacementTimeout: Duration = .milliseconds(600)

@@ -21,7 +21,7 @@ public actor LocalWorkloads {
     var sink: EventSink
     var watch: Task<Void, Never>?
     var failedCheck: FailedCheck?
-    /// Of `registration.serviceChecks`.
+    /// The checks among `registration.serviceChecks` that pass.
     var passing: Set<ServiceCheck> = []
     var serviceErrors: [ServiceCheck: String] = [:]
 
@@ -34,7 +34,7 @@ public actor LocalWorkloads {
   private let cluster: ClusterRuntime
   private let loop: EventLoop
   private var ports: OutboundPorts
-  /// Keeps `OutboundPorts.bytes`, calls being in order, and says when they are on the disk.
+  /// Stores `OutboundPorts.bytes` in the order of the calls, and calls back when they are on the disk.
   private let remember: Remember
   private let startedAt = ContinuousClock.now
   private let timing: Timing
@@ -42,7 +42,7 @@ public actor LocalWorkloads {
   private let propagation: EndpointPropagation
   /// Requests that a workload has not answered yet.
   private let underWay: @Sendable (WorkloadKey) -> Int
-  /// Those of them that are unlikely to end soon.
+  /// Counts a workload's unanswered requests that are unlikely to end soon.
   private let lasting: @Sendable (WorkloadKey) async -> Int
   /// Called after every change, before the registration is answered: opens the outbound listener, gets the certificate.
   private let prepare: @Sendable () async throws -> Void
@@ -74,7 +74,7 @@ public actor LocalWorkloads {
 
   public var needs: WorkloadNeeds {
     var best: [AccountKey: (stays: Int, key: WorkloadKey)] = [:]
-    // A healthy workload shows an account better than one that leaves. Every registration asks, so nothing is sorted.
+    // Each account is proved by one workload, if possible one that stays. Nothing is sorted, as each registration runs this.
     for (key, entry) in entries {
       let account = AccountKey(
         namespace: entry.registration.namespace, serviceAccount: entry.registration.serviceAccount)
@@ -104,10 +104,9 @@ public actor LocalWorkloads {
     }
   }
 
-  /// In the order of their keys.
   public var registrations: [WorkloadRegistration] { entries.values.map(\.registration).sorted { $0.key < $1.key } }
 
-  /// Of the workloads that get no requests because of their health check.
+  /// The last failed check of each workload that gets no requests because of it.
   public var failedChecks: [WorkloadKey: FailedCheck] {
     entries.filter { $0.value.health == .starting || $0.value.health == .unhealthy }.compactMapValues(\.failedCheck)
   }
@@ -160,7 +159,7 @@ public actor LocalWorkloads {
     )
     version &+= 1
     do {
-      // Before the application is told: it keeps the port for its life.
+      // The port is stored before the application learns it, since the application keeps it for its life.
       await withCheckedContinuation { told in remember(ports.bytes) { told.resume() } }
       try await publish(registration.key)
       try await prepare()
@@ -192,7 +191,7 @@ public actor LocalWorkloads {
     }
   }
 
-  /// A workload that is started again at once may find its former registration about to end.
+  /// Waits briefly for the former registration of this name to end, since a restarted workload may overtake it.
   private func formerEnds(_ key: WorkloadKey) async {
     let deadline = ContinuousClock.now + timing.replacementTimeout
     while entries[key] != nil, !isClosed, ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(25)) }
@@ -202,7 +201,7 @@ public actor LocalWorkloads {
   /// calls go on until whoever runs it ends the registration.
   public func withdraw(_ key: WorkloadKey) async throws {
     guard let entry = entries[key] else { throw MeshError(.notFound, "this node has no workload \(key)") }
-    // No client has its token yet, so none could end it later; and it has never been healthy, so no node routes to it.
+    // An unfinished registration is removed at once: no client has the token to end it, and no node routes to it.
     if entry.watch == nil { return await remove(key, token: entry.token) }
     await leave([key], within: timing.propagation + timing.leaveGrace + timing.finishing)
     entry.sink(.withdrawn)
@@ -224,7 +223,7 @@ public actor LocalWorkloads {
     while ContinuousClock.now < end, quietSince.duration(to: .now) < timing.quiet {
       let busy = keys.filter { underWay($0) > 0 }
       for key in busy where await lasting(key) < underWay(key) { quietSince = .now }
-      // Counting those that last looks at every connection.
+      // A busy workload is polled less often, since `lasting` looks at every connection.
       try? await Task.sleep(for: .milliseconds(busy.isEmpty ? 5 : 20))
     }
   }
@@ -268,7 +267,7 @@ public actor LocalWorkloads {
   /// Expected workloads that have not registered.
   public var missing: [WorkloadKey] { previous.health.keys.sorted() }
 
-  /// No workload has a request to answer.
+  /// Whether no workload has a request to answer.
   public var areIdle: Bool { entries.keys.allSatisfy { underWay($0) == 0 } }
 
   // MARK: Health
@@ -276,7 +275,7 @@ public actor LocalWorkloads {
   /// From now on a workload is healthy only while its account has a valid certificate there.
   public func require(certificatesOf manager: CertificateManager) { certificates = manager }
 
-  /// Takes the ports and `notReady` of a registration, without ending a connection. A reason takes it out of service at once.
+  /// Updates a registration's ports and `notReady` without ending a connection. `notReady` takes it out of service at once.
   public func update(_ new: WorkloadRegistration) async throws {
     let key = new.key
     guard var entry = entries[key], entry.registration.process == new.process else {
@@ -298,7 +297,7 @@ public actor LocalWorkloads {
     await became(.unhealthy, key, entry.token, .unhealthy(reason: reason))
   }
 
-  /// Returns at once while the workload has a valid certificate. Otherwise it is not healthy, and is told why, until it has one.
+  /// Waits until the workload has a valid certificate. Until then it is not healthy, and is told why.
   private func awaitCertificate(_ key: WorkloadKey, token: UInt64) async {
     guard let registration = entries[key]?.registration else { return }
     let account = AccountKey(namespace: registration.namespace, serviceAccount: registration.serviceAccount)
@@ -319,7 +318,7 @@ public actor LocalWorkloads {
     }
   }
 
-  /// An application that has run all along stays in its services: a wrong first result would end their connections.
+  /// Returns the checks that a running application passes as it registers again. A wrong first result would end connections.
   private func passingChecks(of registration: WorkloadRegistration) async -> Set<ServiceCheck> {
     guard registration.outboundPort != nil else { return [] }
     let key = RowKey.workload(cluster.local.name, namespace: registration.namespace, name: registration.name)
@@ -395,7 +394,7 @@ public actor LocalWorkloads {
     guard let entry = entries[key], entry.token == token, entry.health != .leaving else { return }
     entries[key]?.health = health
     try? await publish(key)
-    // "healthy" means that a call through this node arrives.
+    // The event waits for this node's routes, since "healthy" promises that a call through this node arrives.
     await propagation.waitForThisNode(key, within: timing.propagation)
     if entries[key]?.token == token, entries[key]?.health == health { entry.sink(event) }
   }

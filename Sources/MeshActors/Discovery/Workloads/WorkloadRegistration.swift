@@ -13,32 +13,32 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var labels: [WorkloadRow.Label]
   /// IPv4 or IPv6 address at which the application listens.
   public var address: String
-  /// nil for a workload that only makes calls.
+  /// The workload's first port; nil if it only makes calls.
   public var port: WorkloadRow.Port?
   public var weight: UInt32
   public var healthCheck: HealthCheck
   public var serviceChecks: [ServiceCheck] = []
   /// The outbound port the application was told before, if any.
   public var outboundPort: UInt16?
-  /// The address that it was told with the port.
+  /// The outbound address that the application was told with that port.
   public var outboundAddress: String?
   public var isWithdrawn: Bool = false
-  /// Why it is unhealthy whatever its health check finds.
+  /// A reason that makes the workload unhealthy, whatever its health check finds.
   public var notReady: String?
   /// Ports of this node that lead to hosts of the mesh, whatever is spoken on them.
   public var forwards: [PortForward]
-  /// `region/zone/subzone`; nil: the node's.
+  /// The workload's `region/zone/subzone`; nil for that of the node.
   public var locality: String?
-  /// The process that asks for it: the application descends from it, or shares its systemd service.
+  /// The process that registers the workload. The application descends from it, or shares its systemd service.
   public var process: Int32?
   public var access = WorkloadUsers()
-  /// An Envoy that serves Gateways.
+  /// Whether the workload is an Envoy that serves Gateways.
   public var isGateway = false
   /// Further ports on which it listens, each with a name of its own.
   public var otherPorts: [WorkloadRow.Port] = []
-  /// Where its calls arrive, when it has a network of its own; its address is the one by which this node names that.
+  /// Where the calls of a workload with its own network arrive. `address` is then this node's name for that network.
   public var capture: NetworkCapture?
-  /// Set where its traffic is captured in the host's network.
+  /// How the workload's traffic is captured in the host's network; nil if it is not.
   public var hostCapture: HostCaptureSettings?
 
   /// Where the application shows metrics of its own, in Prometheus' text; nil: nowhere.
@@ -46,7 +46,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
 
   public struct MetricsPath: Sendable, Hashable {
     public var port: UInt16
-    /// With a slash first.
+    /// The path begins with a slash.
     public var path: String
 
     public init(port: UInt16, path: String) {
@@ -87,7 +87,7 @@ public struct MetricsPlace: Sendable {
   public var port: UInt16
   public var path: String
 
-  /// nil where it shows none.
+  /// Returns nil if the workload has no metrics page.
   init?(_ registration: WorkloadRegistration) {
     guard let metrics = registration.metrics else { return nil }
     func label(_ name: String) -> String { registration.labels.first { $0.key == name }?.value ?? "" }
@@ -103,7 +103,7 @@ public struct MetricsPlace: Sendable {
 /// The last health check of a workload that is not healthy.
 public struct FailedCheck: Sendable, Hashable {
   public let method: HealthCheck.Method
-  /// As this node calls it; nil for a workload without a port.
+  /// The address that this node has checked; nil for a workload without a port.
   public let address: SocketAddress?
   /// The address lies in the application's own network.
   public let isInOwnNetwork: Bool
@@ -117,7 +117,7 @@ public struct FailedCheck: Sendable, Hashable {
 /// A step in the life of a registered workload, for whoever runs it.
 public enum WorkloadEvent: Sendable, Hashable {
   case registered(outboundAddress: String, outboundPort: UInt16)
-  /// Something else than its health check keeps it from becoming healthy.
+  /// Something other than its health check keeps the workload from becoming healthy.
   case starting(reason: String)
   /// Its first health checks have failed for a while.
   case failing(FailedCheck)
