@@ -31,7 +31,7 @@ public distributed actor ProxyActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// Returns when this node's workers serve the revision or a later one; the revision they serve.
+  /// Waits until this node's workers serve the revision or a later one, and returns the revision that they serve.
   public distributed func awaitServing(revision: UInt64) async throws -> UInt64 {
     let served = try await publisher.awaitServing(revision: revision)
     await fetchMissing()
@@ -47,7 +47,6 @@ public distributed actor ProxyActor: MeshActor {
     try await publisher.awaitRouting(named.key, named.version)
   }
 
-  /// The revision this node's workers serve.
   public distributed func servedRevision() async -> UInt64 { await publisher.servedRevision }
 
   /// Ports of the configuration that this node could not open.

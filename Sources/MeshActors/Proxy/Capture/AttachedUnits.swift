@@ -25,7 +25,7 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
     (excluded, failsClosed) = (settings.exclusions.inboundBlocks, settings.failsClosed)
   }
 
-  /// Enough of a workload to find its policies.
+  /// Returns a stand-in for the unit's workload, with just enough to find its policies.
   func workload(on node: NodeName) -> WorkloadRecord {
     WorkloadRecord(
       node: node, name: name, namespace: namespace, service: service, serviceAccount: serviceAccount, labels: labels,
@@ -40,15 +40,15 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
 public struct StoppedUnit: Sendable {
   public let unit: String
   public let ports: [UInt16]
-  /// Other hosts are refused there.
+  /// The ports at which other hosts are refused.
   public let closedPorts: [UInt16]
-  /// Its ports are still captured, and its policies apply there.
+  /// Whether the unit is still registered, so that its ports are captured and its policies apply.
   public var isRegistered: Bool = false
 }
 
 /// Remembers the attached units of this host over their stops and the node's, so that their ports stay guarded until `detach`.
 public final class AttachedUnits: Sendable {
-  /// By control group.
+  /// The attached units, keyed by control group.
   private let records: Mutex<[String: AttachedRecord]>
   private let remember: @Sendable ([AttachedRecord]) -> Void
 
@@ -90,7 +90,7 @@ public final class AttachedUnits: Sendable {
       }
   }
 
-  /// For a unit that was detached while the node did not run, or by hand. False where there is none.
+  /// Forgets the units that were detached by hand or while the node was down. Returns whether there were any.
   public func forgetDetached() -> Bool {
     let gone = records.withLock { $0.values }.filter { !$0.isStillAttached }
     change { records in for record in gone { records[record.controlGroup] = nil } }

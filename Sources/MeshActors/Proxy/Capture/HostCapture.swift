@@ -7,8 +7,8 @@ import Proxy
 import SnapshotModel
 import Transport
 
-/// Keeps the host's packet rules true to the captured workloads and their PeerAuthentication. A node without such workloads never
-/// opens nftables.
+/// Keeps the host's packet rules true to the captured workloads and their PeerAuthentication. A node without such workloads
+/// never opens nftables.
 public actor HostCapture {
   private let node: NodeName
   private let incarnation: UInt64
@@ -98,7 +98,7 @@ public actor HostCapture {
     return firewall?.takeStrictResets() ?? []
   }
 
-  /// Lets go of this process's rules. Without a successor, applications go direct from here on, as far as the base table lets them.
+  /// Releases this process's rules. Without a successor, applications then go direct, as far as the base table lets them.
   public func stop() {
     isStopped = true
     repairs?.cancel()
@@ -150,7 +150,7 @@ public actor HostCapture {
     let firewall = try self.firewall ?? HostFirewall(node: node.string, incarnation: incarnation)
     self.firewall = firewall
     let ports = awaitedPorts.union(next.workloads.map(\.outboundPort)).sorted()
-    // A full disk must not keep a port from becoming STRICT.
+    // A failed write is only a warning, since a full disk must not keep a port from becoming STRICT.
     do { try replaceFile(recordPath, with: Array(ports.map { "\($0)\n" }.joined().utf8), mode: 0o600) } catch {
       warn("\(error)")
     }
@@ -175,11 +175,11 @@ public actor HostCapture {
     repairs = nil
   }
 
-  /// Another node that captures by now has taken them over, and a node without the privilege cannot touch them.
+  /// Removes the previous process's rules, unless another node has taken them over or this one lacks the privilege.
   private func removeLeftovers() throws { try (try? HostFirewall(node: node.string, incarnation: incarnation))?.clear() }
 }
 
 extension WorkloadListener {
-  /// Its clients speak as the workload.
+  /// Whether this is an egress listener, whose clients call with the workload's identity.
   var isEgress: Bool { table != nil }
 }

@@ -3,15 +3,16 @@ import Membership
 import Primitives
 import Proxy
 
-/// Gathers what ends open connections, or spares them, beside the policies.
+/// Gathers the facts other than policies that decide whether open connections end.
 struct EndingsFeed {
-  /// Former holders are forgotten beyond that. Only a range of IPv6 that hosts draw temporary addresses from gets so far.
+  /// The most holders of floating addresses that are remembered. Only a range of temporary IPv6 addresses has so many.
   private static let holdersMax: Int = 4_096
 
-  /// A node is found dead in little over a second, which a switch or the move of a virtual machine may take. No database fails over so soon.
+  /// How long a node must be dead before connections to it end. It is found dead in little over a second, which a switch or the
+  /// move of a virtual machine may take, and no database fails over so soon.
   private static let deadTime: Duration = .seconds(10)
 
-  /// Time alone will change what is down.
+  /// Whether a dead node has yet to reach `deadTime`, so that time alone will change which endpoints are down.
   private(set) var awaitsDeadNode: Bool = false
   private(set) var endings: ConnectionEndings = ConnectionEndings()
   private(set) var floating: FloatingClaims = FloatingClaims()
@@ -25,7 +26,7 @@ struct EndingsFeed {
     endings.holders.merge(floating.byAddress.mapValues { $0[0].node.string }) { $1 }
   }
 
-  /// False where the same endpoints are down, or about to be, as before.
+  /// Applies a change of the workloads. Returns whether it changes which endpoints are down, or are about to be.
   mutating func take(_ change: WorkloadFeed.Change, _ view: ClusterView, at now: Instant) -> Bool {
     failover.take(change)
     var awaits = false
@@ -43,14 +44,14 @@ struct EndingsFeed {
     endings.detached.insert(workload)
   }
 
-  /// A workload that comes back is judged again, so it cannot keep what it had before.
+  /// Ends the detachment of workloads that have registered again, so that their connections are judged again.
   mutating func follow(registered: @autoclosure () -> Set<String>) {
     guard !endings.detached.isEmpty, case let registered = registered() else { return }
     endings.detached.subtract(haveLeft.intersection(registered))
     haveLeft = endings.detached.subtracting(registered)
   }
 
-  /// In a process that was replaced. The next process has not heard of the workloads that were detached before its start.
+  /// Merges the present process's endings into a replaced one's, which alone knows the workloads that it has detached.
   mutating func adopt(_ present: ConnectionEndings) {
     endings.down = present.down
     endings.holders.merge(present.holders) { $1 }

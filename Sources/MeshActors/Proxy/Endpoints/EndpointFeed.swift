@@ -18,7 +18,7 @@ struct EndpointFeed {
 
   /// Returns whether a new snapshot is due.
   ///
-  /// - Parameter isReplaced: this process has left the cluster's protocols, so its view no longer tells which endpoints are down.
+  /// - Parameter isReplaced: this process has left the cluster's protocols, so its view cannot tell which endpoints are down.
   mutating func follow(
     _ view: ClusterView, _ local: WorkloadNeeds, uncertified: Set<AccountKey>, isReplaced: Bool,
     _ compiler: inout SnapshotCompiler

@@ -23,7 +23,7 @@ struct FailoverFeed {
     }
   }
 
-  /// A node that is reloaded or only suspected is out of reach for a moment, which ends nothing.
+  /// Returns the endpoints that are down. A reloading or suspected node does not count, as it is away only for a moment.
   func down(isDead: (NodeName) -> Bool) -> Set<ConnectionEndings.DownEndpoint> {
     var down: Set<ConnectionEndings.DownEndpoint> = []
     for record in records.values {

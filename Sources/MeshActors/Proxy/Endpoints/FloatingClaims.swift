@@ -8,12 +8,12 @@ import Primitives
 package struct FloatingClaims: Sendable {
   package struct Claim: Sendable, Hashable {
     package let node: NodeName
-    /// By that node's wall clock, in milliseconds.
+    /// When the node got the address, in milliseconds of its own wall clock.
     package let since: UInt64
   }
 
   package private(set) var allowed: FloatingAddresses = FloatingAddresses(nil)
-  /// By address, the holder first. A host that has lost power cannot withdraw its claim, so the latest one counts.
+  /// The claims to each address, the holder's first. The latest wins, since a host without power cannot withdraw its claim.
   package private(set) var byAddress: [String: [Claim]] = [:]
   private var version: LogIndex?
   private var rows: [RowKey: UInt64] = [:]

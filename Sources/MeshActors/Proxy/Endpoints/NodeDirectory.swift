@@ -2,18 +2,18 @@ import Cluster
 import Membership
 import Primitives
 
-/// Where the nodes are, and which of them can be called. Every changed row asks for that, and hardly any changes it.
+/// Caches where the nodes are and which can be called, since every changed row needs that and hardly any changes it.
 struct NodeDirectory {
-  /// `ClusterView.callableNodes`.
+  /// The nodes that can be called, as in `ClusterView.callableNodes`.
   private(set) var live: Set<NodeName> = []
-  /// The address by which this node reaches each.
+  /// The address by which this node reaches each node.
   private(set) var addresses: [NodeName: String] = [:]
   private(set) var hosts: [NodeName: [String]] = [:]
 
   private let local: ClusterLocal
   private var members: [Member] = []
   private var dialled: [Seed] = []
-  /// Nodes that have not been seen in this life.
+  /// The seeds that this process has not seen as members.
   private var strangers: [Seed] = []
   private var unreachable: Set<NodeName> = []
   private var registryMark: UInt64?
@@ -31,7 +31,7 @@ struct NodeDirectory {
     if followRows(view) || hasOtherMembers { live = Set(view.aliveNodes).subtracting(unreachable) }
   }
 
-  /// False where a member is gone.
+  /// Updates the addresses of new and changed members. Returns false if a member is gone, so that all have to be redone.
   private mutating func locateArrivals(since old: [Member]) -> Bool {
     var index: Int = 0
     for member in members {
@@ -55,7 +55,7 @@ struct NodeDirectory {
     hosts[node] = known.all
   }
 
-  /// Whether other nodes than before are unreachable.
+  /// Reads the changed node rows. Returns whether the set of unreachable nodes has changed.
   private mutating func followRows(_ view: ClusterView) -> Bool {
     let before: Set<NodeName> = unreachable
     if let changed = registryMark.flatMap(view.registry.keysChanged(since:)) {

@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// Turns states of the registry into changes of workload records, so that one changed row costs one row.
 struct WorkloadFeed {
-  /// What the registry is read with.
+  /// The facts beside the registry that workload records depend on.
   struct Surroundings: Equatable {
     /// Members that are alive, and that this node can connect to.
     var live: Set<NodeName> = []
@@ -36,7 +36,7 @@ struct WorkloadFeed {
     (self.local, self.translation) = (local, translation)
   }
 
-  /// What is other than at the last call.
+  /// Returns the records that have changed since the last call.
   mutating func change(to registry: Registry, in new: Surroundings) -> Change {
     let old = surroundings
     surroundings = new
@@ -59,7 +59,7 @@ struct WorkloadFeed {
     return .some(gone: gone, put: put)
   }
 
-  /// Owners all of whose workloads are seen in another light.
+  /// Returns the nodes whose workloads all need new records, because something about the node has changed.
   private mutating func owners(
     concernedBy changed: Set<RowKey>, _ registry: Registry, _ old: Surroundings, _ new: Surroundings
   ) -> Set<NodeName> {

@@ -13,7 +13,7 @@ public struct CallCollection: Sendable {
     /// Members that have not answered, each with the reason.
     public var missing: [NodeName: String] = [:]
 
-    /// Alike calls of all nodes added up.
+    /// The calls of all nodes, with equal ones added up.
     public var calls: [RecordedCall] { RecordedCall.merged(reports.values.flatMap(\.calls)) }
   }
 

@@ -34,7 +34,7 @@ public struct EndpointPropagation: Sendable {
     return replies.filter { !$0.value }.map(\.key).sorted()
   }
 
-  /// For a relay: the nodes that confirm the rows in time. Whether one that does not is gone is for the asker to judge.
+  /// Runs on a relay, and returns the nodes that confirm the rows in time. The asker judges whether the others are gone.
   func routing(by rows: [[UInt8]], among nodes: [NodeName], until deadline: ContinuousClock.Instant) async -> [NodeName] {
     let replies = await askAll(nodes) { node -> Bool? in
       await result(by: deadline) {

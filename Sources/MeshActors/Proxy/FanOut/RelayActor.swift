@@ -34,18 +34,18 @@ public distributed actor RelayActor: MeshActor {
     return await traffic.reports(asked, within: request.time)
   }
 
-  /// Waits for the nodes to route by rows. Apart from `collect`, since worker nodes withdraw workloads, too.
+  /// Waits until the nodes route by the rows. It is separate from `collect`, since worker nodes may call it too.
   public distributed func awaitRouting(_ request: RelayRequest) async throws -> RelayReply {
     let nodes: [NodeName] = try members(of: request)
     let deadline: ContinuousClock.Instant = .now + request.time
     let propagation: EndpointPropagation = EndpointPropagation(cluster: cluster, system: actorSystem)
-    // Here first: rows that do not exist would keep calls of a control node waiting on all the others.
+    // This node confirms the rows first, since rows that do not exist would keep its calls waiting on all other nodes.
     guard let rows = request.rows, await propagation.routing(by: rows, among: [cluster.local.name], until: deadline).count == 1
     else { return RelayReply() }
     return RelayReply(answered: await propagation.routing(by: rows, among: nodes, until: deadline))
   }
 
-  /// Those of the nodes that this one's log has, and so knows the rights of.
+  /// Returns the requested nodes that are alive and in this node's log, so that their rights are known.
   private func members(of request: RelayRequest) throws -> [NodeName] {
     guard !cluster.isWorker else { throw MeshError(.unavailable, "\(cluster.local.name) is a worker node, and relays nothing") }
     let view: ClusterView = cluster.view

@@ -6,19 +6,19 @@ import Transport
 /// A question for a relay to put to some nodes. It has one of the optional parts.
 public struct RelayRequest: Sendable, Codable {
   var nodes: [NodeName]
-  /// How long the relay waits for them: less than the asker waits for the relay.
+  /// How long the relay waits for the nodes, which is less than the asker waits for the relay.
   var milliseconds: Int
 
-  /// To wait until they serve it.
+  /// Asks the relay to wait until the nodes serve this revision.
   var revision: UInt64?
-  /// To wait until they route by these signed rows.
+  /// Asks the relay to wait until the nodes route by these signed rows.
   var rows: [[UInt8]]?
-  /// For their recent traffic, added up.
+  /// Asks for the sum of the nodes' recent traffic, without the parts that the asker has in these versions.
   var known: TrafficSum.Versions?
-  /// For other reports, in the order of `nodes`.
+  /// Asks for other reports, with one question for each entry of `nodes`.
   var questions: [TrafficQuestion]?
 
-  /// - Parameter timeout: of the call that carries it.
+  /// - Parameter timeout: the timeout of the call that carries this request.
   public init(nodes: [NodeName], within timeout: Duration) {
     self.nodes = nodes
     milliseconds = max(0, Int(min(timeout * 3 / 4, RelayLimits.roundMax).inMilliseconds))
@@ -32,7 +32,7 @@ public struct RelayReply: Sendable, Codable {
   var answered: [NodeName] = []
   var unopened: [NodeName: [UnopenedPort]]?
   var traffic: TrafficSum?
-  /// In the order of `answered`.
+  /// The nodes' reports, in the order of `answered`.
   var reports: [TrafficReport]?
 }
 

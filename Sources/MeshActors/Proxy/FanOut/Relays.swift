@@ -3,7 +3,7 @@ import Membership
 import Primitives
 import Transport
 
-/// The asker's side of the tree. Whatever becomes of a relay, it only leaves more nodes to be asked directly.
+/// Asks many nodes through relays. A relay that fails only leaves more nodes to be asked directly.
 struct Relays: Sendable {
   typealias Call = @Sendable (RelayActor, RelayRequest) async throws -> RelayReply
 
@@ -18,7 +18,7 @@ struct Relays: Sendable {
     return RelayTree(asking: nodes, from: local, relays: relays)
   }
 
-  /// Nil when the relay has failed, or speaks for a node that it was not asked about.
+  /// Asks one relay. Returns nil if it fails, or answers for a node that it was not asked about.
   func ask(_ relay: NodeName, about nodes: [NodeName], within limit: Duration, _ call: Call) async -> RelayReply? {
     let timeout: Duration = min(limit, await RelayLimits.roundMax + cluster.gracePeriod / 2)
     let reply: RelayReply? = try? await RemoteCall.with(timeout: timeout) {

@@ -68,7 +68,7 @@ public struct RevisionPropagation: Sendable {
     return outcome
   }
 
-  /// For a relay: the nodes that serve the revision in time, with the ports that they could not open.
+  /// Runs on a relay, and returns the nodes that serve the revision in time, with the ports that they could not open.
   func serving(_ revision: UInt64, among nodes: [NodeName], within time: Duration) async -> [NodeName: [UnopenedPort]] {
     let replies = await askAll(nodes) { node -> [UnopenedPort]? in
       // Whichever of the two calls fails, the asker makes both again.

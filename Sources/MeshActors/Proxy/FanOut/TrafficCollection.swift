@@ -11,15 +11,15 @@ import Transport
 public struct MeshTraffic: Sendable {
   /// Counts collections on this node.
   public var number: UInt64 = 0
-  /// In milliseconds since 1970.
+  /// When the traffic was collected, in milliseconds since 1970.
   public var time: UInt64 = 0
   public var calls = MeshCalls()
-  /// By the nodes that send nothing there.
+  /// The ejected endpoints, each with the nodes that send nothing to it.
   public var ejected: [MeshHealth.Facts.EjectedEndpoint: [String]] = [:]
   public var missingDestinations: Set<MeshHealth.Facts.MissingDestination> = []
   public var refusals: [RecentRefusal] = []
   public var problems: [NodeName: [Problem]] = [:]
-  /// `TrafficReport.stoppedServices`
+  /// The services whose last workload on each node has stopped lately.
   public var stoppedServices: [NodeName: [String]] = [:]
   public var unanswering: Set<String> = []
   /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
@@ -71,18 +71,18 @@ public actor TrafficCollection {
   private let clock: WallClock
   private var nodes: [NodeName: NodeTraffic] = [:]
   private var groups: [RelayTree.Group: Relayed] = [:]
-  /// Of the events in `last`.
+  /// The versions of the events in `last`, so that unchanged events are not merged again.
   private var eventsVersions: [UInt64?] = []
   private var last: (traffic: MeshTraffic, at: Instant)?
   private var collecting: Task<MeshTraffic, Never>?
   private var histories: [String: (at: Instant, task: Task<[[CallNumbers]], Never>)] = [:]
 
-  /// A page asks every two seconds.
+  /// How long a collection is reused. A dashboard page asks every two seconds.
   private static let pause: Duration = .seconds(1)
   private static let timeout: Duration = .milliseconds(900)
-  /// A relay may have to open links first. If it is given up, this node opens as many more.
+  /// How long a relay has to answer. It may have to open links first, which this node must open itself if it gives up.
   private static let relayTimeout: Duration = .seconds(4)
-  /// A node that is only slow is not called silent.
+  /// How long a node's last report stands in for a missing answer, so that a slow node is not called silent.
   private static let silence: Duration = .seconds(5)
 
   public init(cluster: ClusterRuntime, system: SocketActorSystem, clock: WallClock) {
@@ -137,7 +137,7 @@ public actor TrafficCollection {
     return traffic
   }
 
-  /// Each node counts once: in the relay's sum, or by its own answer.
+  /// Asks a group's relay, and then the nodes that its sum lacks, so that each node counts once.
   private func ask(_ group: RelayTree.Group) async -> GroupAnswer {
     let known: TrafficSum.Versions = groups[group]?.versions ?? TrafficSum.Versions()
     let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.relayTimeout) { relay, request in
@@ -183,7 +183,7 @@ public actor TrafficCollection {
     return RelayReply(answered: heard.map(\.name), traffic: TrafficSum(of: heard, besides: known, at: clock.milliseconds()))
   }
 
-  /// The first report has the histories of all, added up, and the rules, which are the same wherever they are known.
+  /// Collects the nodes' reports. Only the first carries the summed histories and the rules, which are equal on all nodes.
   func reports(_ questions: [NodeName: TrafficQuestion], within timeout: Duration) async -> RelayReply {
     let answers = await askDirectly(questions, within: timeout).compactMapValues { try? $0.get() }.sorted { $0.key < $1.key }
     let all: [TrafficReport] = answers.map(\.value)
@@ -265,7 +265,7 @@ public actor TrafficCollection {
 
   private var relays: Relays { Relays(cluster: cluster, system: system) }
 
-  /// A worker node reads nobody's reports, by a relay either.
+  /// Chooses the relays. A worker node gets none, since it may not read other nodes' reports through a relay either.
   private func tree(asking asked: [NodeName]) -> RelayTree {
     cluster.isWorker ? RelayTree(asking: asked, from: cluster.local.name, relays: []) : relays.tree(asking: asked)
   }

@@ -2,19 +2,19 @@ import Cluster
 import Consensus
 import Proxy
 
-/// All that can end a connection. The node's present process passes it on to those that it has replaced.
+/// The state that decides whether connections end. The node's present process passes it to those that it has replaced.
 public struct FollowedState: Sendable {
   public var control: ControlState
   public var secrets: SecretSeal
   public var endings: ConnectionEndings
-  /// This node's, by `WorkloadFacts.key`; nil while some may not have registered again.
+  /// This node's workloads, by `WorkloadFacts.key`; nil while some may not have registered again.
   public var workloads: Set<String>?
 
   public init(_ control: ControlState, secrets: SecretSeal, endings: ConnectionEndings, workloads: Set<String>?) {
     (self.control, self.secrets, self.endings, self.workloads) = (control, secrets, endings, workloads)
   }
 
-  /// Leaves out what changes all the time and ends nothing, such as roles and Leases.
+  /// Whether the configuration differs. Roles and Leases are ignored, since they change often and end no connection.
   func hasOtherConfiguration(than old: FollowedState) -> Bool {
     control.revision != old.control.revision || control.trust.version != old.control.trust.version
       || control.rights != old.control.rights || control.settings != old.control.settings

@@ -7,15 +7,15 @@ import Telemetry
 /// What a replaced process says of itself.
 public struct ReplacedStatus: Codable, Sendable, Hashable {
   public var version: String
-  /// By the monotonic clock, which all processes of a host share.
+  /// When the process was replaced, by the monotonic clock that all processes of a host share.
   public var replacedAtNanoseconds: UInt64
   public var connections: Int
   public var servedRevision: UInt64
   /// What is left of an explicit drain time. It holds for all processes before this one, too.
   public var drainSeconds: Double?
-  /// Why it follows no change.
+  /// The reason why the process cannot follow changes, if there is one.
   public var trouble: String?
-  /// Until it ends, for either reason.
+  /// The time until the process ends, because of the drain time or the trouble.
   public var endsInSeconds: Double?
 
   public init(version: String, replacedAt: Instant, connections: Int, servedRevision: UInt64) {
@@ -29,7 +29,7 @@ public final class ReplacedProcesses: Sendable {
   public struct Entry: Sendable {
     public let process: pid_t
     public var replacedAt: Instant
-    /// Nil before its first report. A version that cannot follow changes sends none.
+    /// The process's last report; nil before the first. A version that cannot follow changes sends none.
     public var status: ReplacedStatus?
     public var heardAt: Instant
     fileprivate let watched: WatchedProcess
@@ -37,25 +37,25 @@ public final class ReplacedProcesses: Sendable {
 
   private struct State {
     var entries: [pid_t: Entry] = [:]
-    /// Outlast the process that has brought them.
+    /// The drain deadlines. Each stays in force after the process that reported it has ended.
     var drains: [(replacedAt: Instant, end: Instant)] = []
     var counters: [MetricFamily] = []
     var offered: FollowedState?
     var offeredNumber: UInt64 = 0
   }
 
-  /// Each costs the memory of a node at rest. Most end within hours, as pools renew their connections.
+  /// The most replaced processes. Each costs an idle node's memory; most end within hours, as pools renew connections.
   public static let limit: Int = 16
-  /// A process that only finishes its requests does not count against the limit.
+  /// How long a replaced process does not count against the limit, since it may only be finishing its requests.
   private static let settlingTime: Duration = .seconds(5)
-  /// A process that can report has done so by then.
+  /// How long to wait for a first report. A process that can report has done so by then.
   public static let firstReportTime: Duration = .seconds(3)
 
   private let state: Mutex<State> = Mutex(State())
 
   public init() {}
 
-  /// The oldest first.
+  /// The replaced processes that still run, oldest first.
   public var all: [Entry] {
     state.withLock { state in
       state.entries = state.entries.filter { $0.value.watched.isWatched && !$0.value.watched.hasEnded }
@@ -63,7 +63,7 @@ public final class ReplacedProcesses: Sendable {
     }
   }
 
-  /// What they have counted since they were replaced.
+  /// What the processes have counted since they were replaced.
   public var counters: [MetricFamily] { state.withLock { $0.counters } }
 
   public func expect(_ process: pid_t, at now: Instant) {
@@ -101,7 +101,7 @@ public final class ReplacedProcesses: Sendable {
     }
   }
 
-  /// Returns when all that can follow changes have judged their connections by this revision.
+  /// Returns when all processes that can follow changes have judged their connections by this revision.
   func awaitServing(revision: UInt64) async throws {
     func lags(_ entry: Entry) -> Bool {
       entry.status.map { $0.servedRevision < revision } ?? (EventLoop.monotonicNow() - entry.replacedAt < Self.firstReportTime)
@@ -109,6 +109,6 @@ public final class ReplacedProcesses: Sendable {
     while all.contains(where: lags) { try await Task.sleep(for: .milliseconds(20)) }
   }
 
-  /// Nobody would tell them of changes any more.
+  /// Ends all replaced processes as the node stops, since nobody would tell them of changes any more.
   public func endAll() { for entry in all { kill(entry.process, SIGTERM) } }
 }

@@ -3,7 +3,7 @@ import Primitives
 /// Something that happened in the cluster, as a node saw it: a member that came or went, a role that moved, a change of the
 /// configuration.
 public struct ClusterEvent: Hashable, Sendable, Codable {
-  /// In milliseconds since 1970.
+  /// When the event happened, in milliseconds since 1970.
   public var time: UInt64
   public var node: String?
   public var state: String?
@@ -32,7 +32,7 @@ public struct ClusterEvent: Hashable, Sendable, Codable {
     var states: [String: String] = [:]
     return records.joined().sorted { $0.time < $1.time }.filter { event in
       if let node = event.node, let state = event.state {
-        // Others notice the same a little later.
+        // Only a change of state counts, since other nodes report the same state a little later.
         return states.updateValue(state, forKey: node) != state
       }
       return seen.insert("\(event.role ?? "") \(event.epoch ?? event.revision ?? 0)").inserted
@@ -43,9 +43,9 @@ public struct ClusterEvent: Hashable, Sendable, Codable {
 /// The latest events of a node's life.
 struct ClusterRecord {
   private var events: [ClusterEvent] = []
-  /// All events so far, including those that were dropped.
+  /// The number of events so far, including those that were dropped.
   private(set) var count: UInt64 = 0
-  /// Some days of a quiet mesh, or minutes of one that is changed each second; each takes some 200 bytes.
+  /// The most events kept, at some 200 bytes each: days of a quiet mesh, or minutes of one that changes each second.
   static let eventsMax = 300
 
   mutating func add(_ new: [ClusterEvent]) {

@@ -3,7 +3,7 @@ import Primitives
 
 /// Calls that a replaced process has counted, on their way to the node's present one.
 public struct CountedCalls: Codable, Sendable {
-  /// One of the two is set.
+  /// Either `sent` or `receiver` is set.
   private(set) var sent: ServiceCall?
   private(set) var receiver: String?
   private let packed: [UInt8]

@@ -6,7 +6,7 @@ import Telemetry
 public struct ReportedCall: Sendable {
   public enum Side: Sendable {
     case sent(ServiceCall)
-    /// By a workload, as `namespace/name`.
+    /// The workload with this `namespace/name` has received the request.
     case received(String)
   }
 

@@ -5,7 +5,7 @@ import SnapshotModel
 
 /// How error pages and compression stand on this node, for `status`, `explain`, metrics and the dashboard.
 public struct ResponsePolicyReport: Sendable {
-  /// Those that hold at this node's gateways, by name.
+  /// The policies in force at this node's gateways, sorted by name.
   public let policies: [ResponsePolicy]
   private let findings: [String: [Finding]]
 
@@ -22,7 +22,7 @@ public struct ResponsePolicyReport: Sendable {
     return control.objects.compactMap { $0.key.kind == kind ? "\($0.key.namespace)/\($0.key.name)" : nil }.sorted()
   }
 
-  /// Pages and targets that are missing, and targets that an older policy has.
+  /// Returns a policy's problems: missing pages and targets, and targets that an older policy has taken.
   public func problems(of name: String) -> [String] {
     (findings["\(ObjectKind.backendTrafficPolicy.rawValue) \(name)"] ?? []).map(\.reason)
   }
@@ -41,7 +41,7 @@ public struct ResponsePolicyReport: Sendable {
     }
   }
 
-  /// What keeps these policies from their whole effect.
+  /// Returns the reasons why these policies do not have their full effect.
   public func notes(about policies: [ResponsePolicy]) -> [String] {
     policies.flatMap { policy in problems(of: policy.name).map { "BackendTrafficPolicy \(policy.name): \($0)" } }
       + Self.missingLibraries(of: policies)

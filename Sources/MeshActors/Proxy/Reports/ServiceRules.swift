@@ -12,11 +12,11 @@ public struct ServiceRule: Hashable, Sendable, Codable {
   }
 
   public var name: String
-  /// Such as `VirtualService default/reviews`.
+  /// The object that defines the rule, such as `VirtualService default/reviews`.
   public var object: String?
-  /// The same with the place in its list; nil for the route that every service has.
+  /// That object and the rule's place in it; nil for the route that every service has.
   public var origin: String?
-  /// Any of them; empty: every request.
+  /// The conditions of which a request must meet one. Without any, every request matches.
   public var matches: [String]
   public var split: [Part]
   public var extras: [String]
@@ -85,7 +85,7 @@ extension ServiceRule {
     var parts: [String] = []
     switch match.path {
     case .exact(let path): parts.append("path is \(text(path))")
-    // As an HTTPRoute without matches has it.
+    // An empty prefix is no condition. An HTTPRoute without matches has one.
     case .prefix(let path) where path.isEmpty, .segmentPrefix(let path) where path.isEmpty: break
     case .prefix(let path), .segmentPrefix(let path): parts.append("path begins with \(text(path))")
     case .regex(let pattern): parts.append("path matches \(pattern.source)")

@@ -2,14 +2,14 @@ import SnapshotModel
 
 /// Remembers the services whose last workload on this node has gone. Callers that know only its address go on calling that.
 struct StoppedServices {
-  /// As long as `top` remembers calls.
+  /// How long a stopped service is remembered, which is as long as `top` remembers calls.
   private static let memoryMilliseconds: UInt64 = 900_000
   private static let reportedMax: Int = 16
 
   private var running: Set<String> = []
   private var stopped: [String: UInt64] = [:]
 
-  /// By their ids, the latest first.
+  /// The ids of the stopped services, the latest first.
   var latest: [String] { stopped.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.reportedMax).map(\.key) }
 
   mutating func follow(_ snapshot: MeshSnapshot, at milliseconds: UInt64) {

@@ -7,7 +7,7 @@ import Telemetry
 struct TrafficNames {
   enum Flow {
     case sent(ServiceCall)
-    /// By a workload of this node, as `namespace/name`; with the call where no caller's node can name it.
+    /// This node's workload `namespace/name` has received the call. `anonymous` is set if no caller's node reports it.
     case received(String, anonymous: ServiceCall?)
     case unknown
   }
@@ -39,7 +39,7 @@ struct TrafficNames {
         protection: protection))
   }
 
-  /// For calls that failed before an endpoint was chosen. Nil where the service is this site's own.
+  /// Returns the other site that serves a service, for calls that failed before an endpoint was chosen; nil for this site.
   private func site(serving labels: ServiceLabels) -> String? {
     guard let snapshot, labels.isRegistered, let index = snapshot.firstService(where: { $0.host == labels.host }) else {
       return nil
@@ -79,7 +79,7 @@ struct TrafficNames {
 }
 
 extension MeshSnapshot {
-  /// Destinations of this node's routes that do not exist. Compiles every route for a look, so it is asked only when requests fail so.
+  /// The routes' destinations that do not exist. This compiles every route, so it is read only when requests fail for that.
   var missingDestinations: [MeshHealth.Facts.MissingDestination] {
     let tables = outbound + gateways.map(\.table)
     var found: Set<MeshHealth.Facts.MissingDestination> = []

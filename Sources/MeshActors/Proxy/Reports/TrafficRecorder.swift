@@ -8,26 +8,26 @@ import SnapshotModel
 import Telemetry
 import Trials
 
-/// Keeps who called whom from this node in the last 15 minutes, by what the workers count anyway, and what happened in the cluster.
+/// Keeps this node's calls of the last 15 minutes, from what the workers count anyway, and the events of the cluster.
 public actor TrafficRecorder {
   private let proxy: ProxyRuntime
   private let capture: HostCapture
   private let clock: WallClock
-  /// Tells this life's names from those of an earlier one.
+  /// When this process began to record. It sets the versions of its names and events apart from those of earlier processes.
   private let began: UInt64
   private var calls: CallSeries<ServiceCall>
   private var received: CallSeries<String>
-  /// By worker, the flows by their numbers.
+  /// The reader of each worker's counts, and that worker's flows, indexed by their numbers.
   private var workers: [(reader: MetricsReader, flows: [TrafficNames.Flow])] = []
   private var refusals = RefusalHistory()
   package nonisolated let trialCounts: TrialCounts = TrialCounts()
   private var trialAnswers: (@Sendable (TrialQuestion) async -> TrialAnswer)?
   private var record = ClusterRecord()
-  /// Nil until this process is replaced.
+  /// The calls that the node's present process has yet to be told of; nil until this process is replaced.
   private var untold: [CountedCalls]?
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
-  /// Cached for one revision and one state of the registry.
+  /// The missing destinations, cached for one revision and one state of the registry.
   private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
   private var stopped: StoppedServices = StoppedServices()
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
@@ -83,7 +83,7 @@ public actor TrafficRecorder {
 
   // MARK: Reading
 
-  /// In a process that was replaced: what the workers have counted since the last reading.
+  /// Runs in a replaced process, and returns what the workers have counted since the last call.
   public func takeCalls() async -> [CountedCalls] {
     (untold, readAt) = (untold ?? [], nil)
     await read()
@@ -99,7 +99,7 @@ public actor TrafficRecorder {
     await readRefusals()
   }
 
-  /// Concurrent callers share one reading.
+  /// Reads the workers' counts, unless they were just read. Concurrent callers share one reading.
   private func read() async {
     if let reading { return await reading.value }
     let now = EventLoop.monotonicNow()
@@ -111,7 +111,7 @@ public actor TrafficRecorder {
     reading = nil
   }
   private static let pause: Duration = .milliseconds(500)
-  /// More than somebody reads in `top`.
+  /// The most unanswering services in a report. Nobody reads more in `top`.
   private static let unansweringMax: Int = 16
 
   private func readWorkers() async {
@@ -134,10 +134,10 @@ public actor TrafficRecorder {
     }
     if !isLate { advance(to: step) }
   }
-  /// Seconds into a step after which a reading is of this one.
+  /// A reading within this many seconds after the end of a step still counts for that step.
   private static let lateness = 0.5
 
-  /// Apart from `read`, whose pause would hide a refusal from somebody who asks right after it.
+  /// Reads the refusals. This is not part of `read`, whose pause would hide a refusal from somebody who asks right after it.
   private func readRefusals() async {
     let counts = await RefusalCounts(of: proxy.takeRefusals(), resets: capture.takeStrictResets(), in: proxy.snapshot)
     refusals.add(counts, at: clock.milliseconds())

@@ -13,7 +13,7 @@ extension TrafficReport {
     report.names = names?.map { call in call.flatMap { isOwn($0.caller.namespace, $0.called.namespace) ? $0 : nil } }
     report.refusals = refusals?.filter { isOwn($0.call.caller.namespace, $0.call.service.namespace) }
     report.events = nil
-    // Otherwise it could fold the problems of other nodes under one of its own.
+    // A worker node may not use these codes, or it could fold the problems of other nodes under one of its own.
     report.codedProblems = codedProblems?.map { problem in
       var problem = problem
       if [.notAMember, .noQuorum, .nodeRefused, .nodeLagging, .nodeUnreachable].contains(problem.code) {

@@ -1,7 +1,7 @@
 import Problems
 
 extension TrafficReport {
-  /// One script may fail at every workload, with another error on each worker; `status` has them all.
+  /// The most reported problems of one code, since one script may fail at every workload and worker. `status` has them all.
   private static let problemsPerCodeMax: Int = 5
   private static let problemsMax: Int = 64
 

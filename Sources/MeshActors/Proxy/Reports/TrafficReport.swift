@@ -5,7 +5,7 @@ import Trials
 
 /// A query for a node's traffic. Parts that are not wanted cost nothing.
 public struct TrafficQuestion: Sendable, Codable {
-  /// The names that the asker has of this node already.
+  /// The `namesVersion` that the asker already has of this node.
   public var knownNames: UInt64?
   /// The calls of the last seconds and minutes.
   public var recent = false
@@ -19,7 +19,7 @@ public struct TrafficQuestion: Sendable, Codable {
   public var knownEvents: UInt64?
   public var certificates = false
   public var release: ReleaseQuestion?
-  /// They also come with `recent`.
+  /// Asks for the recent refusals, which also come with `recent`.
   public var refusals: Bool?
   public var trial: TrialQuestion?
 
@@ -27,9 +27,9 @@ public struct TrafficQuestion: Sendable, Codable {
 }
 
 public struct TrafficReport: Sendable, Codable {
-  /// Another one whenever `names` are others.
+  /// A number that changes whenever `names` do.
   public var namesVersion: UInt64?
-  /// By place, as `recent` has it; nil where the asker knows them.
+  /// The calls that `recent` refers to by index; nil if the asker already knows them.
   public var names: [ServiceCall?]?
   /// `RecentCalls`, packed.
   public var recent: [UInt8]?
@@ -46,15 +46,15 @@ public struct TrafficReport: Sendable, Codable {
   public var unanswering: [String]?
   /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
-  /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.
+  /// Two packed series: the calls to a service and from it, or for the whole mesh the gateways' calls and all calls.
   public var history: [[UInt8]]?
-  /// To be known next time.
+  /// The value that the asker sends as `knownEvents` next time.
   public var eventsVersion: UInt64?
   /// The events that the caller does not have yet.
   public var events: [ClusterEvent]?
   public var certificates: [CertificateSpan]?
   public var release: ReleaseReport?
-  /// nil where nobody calls the service.
+  /// The rules for calls to the service; nil if no workload of the node calls it.
   public var rules: [ServiceRule]?
 
   public init() {}
@@ -62,11 +62,11 @@ public struct TrafficReport: Sendable, Codable {
 
 /// Requests that reached a workload in the last seconds.
 public struct ReceivedRequests: Sendable, Codable {
-  /// `namespace/name`
+  /// The workload, as `namespace/name`.
   public var workload: String
   public var rate: Double
   public var failedShare: Double
-  /// In milliseconds; nil without requests.
+  /// The 99th percentile of the durations, in milliseconds; nil without requests.
   public var p99: Double?
 }
 
@@ -88,7 +88,7 @@ public struct CertificateSpan: Hashable, Sendable, Codable {
 /// A query for one node's counts of one release.
 public struct ReleaseQuestion: Sendable, Codable {
   var service: ObjectKey
-  /// `Release.began`
+  /// Identifies the release by its `Release.began`.
   var began: UInt64
   /// The last step that the asker has.
   var after: UInt64

@@ -3,7 +3,7 @@ import Primitives
 
 /// The recent traffic of a relay's group.
 struct TrafficSum: Sendable, Codable {
-  /// Of the parts that seldom change, and are left out for an asker that has them. Only their relay compares them.
+  /// The versions of the parts that seldom change, and are left out if the asker has them. Only their relay compares them.
   struct Versions: Sendable, Codable, Hashable {
     var tables: Int?
     var events: Int?
@@ -19,10 +19,10 @@ struct TrafficSum: Sendable, Codable {
   var tables: [[ServiceCall?]]?
   var events: [ClusterEvent]?
   var parts: [Part] = []
-  /// What cannot be added up, of the nodes that have any: ejections, problems and the like.
+  /// The parts of each node's report that cannot be added up, such as ejections and problems.
   var rest: [NodeName: TrafficReport] = [:]
   var refusals: [RecentRefusal] = []
-  /// Milliseconds by which the nodes' wall clocks are ahead of the relay's, and the relay's own.
+  /// The milliseconds by which each node's wall clock is ahead of the relay's, which is `time`.
   var clockLeads: [NodeName: Int64] = [:]
   var time: UInt64 = 0
 
@@ -72,11 +72,11 @@ struct NodeTraffic: Sendable {
   }
 
   mutating func take(_ new: TrafficReport, at now: Instant, wallMilliseconds: UInt64) {
-    // The answer to another asker's question has come in between, with other names.
+    // A report is dropped if its names are unknown, because the answer to another question has replaced them meanwhile.
     guard new.names != nil || new.namesVersion == namesVersion else { return }
     (names, namesVersion, report, heard) = (new.names ?? names, new.namesVersion, new, now)
     clockLead = new.time.map { Int64(min($0, 1 << 60)) - Int64(min(wallMilliseconds, 1 << 60)) }
-    // Another life of the node begins its events anew.
+    // A node that has restarted begins its events anew.
     if eventsVersion.map({ $0 >> 20 }) != new.eventsVersion.map({ $0 >> 20 }) { events = [] }
     if eventsVersion != new.eventsVersion { events = (events + (new.events ?? [])).suffix(ClusterRecord.eventsMax) }
     eventsVersion = new.eventsVersion
@@ -84,7 +84,7 @@ struct NodeTraffic: Sendable {
 }
 
 extension TrafficReport {
-  /// Nil for a node that is well.
+  /// The parts of this report that tell of trouble; nil if there are none.
   fileprivate var troubles: TrafficReport? {
     let counts: [Int?] = [ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, unanswering?.count]
     guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }

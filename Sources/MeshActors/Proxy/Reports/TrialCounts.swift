@@ -66,7 +66,7 @@ package final class TrialCounts: Sendable {
     }
   }
 
-  /// By the name that the counts of refusals give it.
+  /// Returns the workload as a party, under the name that the counts of refusals give it.
   private static func party(_ labels: WorkloadLabels) -> TrialPair.Party {
     let name = labels.canonicalService.isEmpty ? labels.workload : labels.canonicalService
     if name.isEmpty || name == WorkloadFacts.commandService, let id = (try? SPIFFEID(parsing: labels.principal))?.workload {

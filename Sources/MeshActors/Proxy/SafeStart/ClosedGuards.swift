@@ -5,7 +5,7 @@ import SnapshotModel
 /// Objects that stand in for guards which a safe start leaves out, and refuse all that those might have refused.
 struct ClosedGuards {
   private(set) var objects: [StoredObject] = []
-  /// Of those, by `ExtensionFilter.name`. They are never run, so their streams fail.
+  /// The filters among those objects, by `ExtensionFilter.name`. They are never run, so their streams fail.
   private(set) var filters: Set<String> = []
   private let rootNamespace: String
   private var closedNamespaces: Set<String> = []
@@ -14,7 +14,7 @@ struct ClosedGuards {
 
   private static let jsonLimits = JSONValue.Limits(bytes: .max, depth: 128, values: .max)
 
-  /// Whether an earlier version may serve meanwhile.
+  /// Whether the object's previous content may serve while the present one is left out.
   static func mayFallBack(_ key: ObjectKey) -> Bool { key == MeshConfiguration.key || key.kind.duties.safeStart.fallsBack }
 
   /// - Parameter served: the other objects.
@@ -43,8 +43,8 @@ struct ClosedGuards {
     }
   }
 
-  /// True when that is the whole node. A team's object reaches only its namespace, but for a route that other namespaces' callers
-  /// follow. `SafeFeed` closes its routes at shared gateways.
+  /// Closes all that the object can reach, and returns whether that is the whole node. A team's object reaches only its
+  /// namespace, unless it is a route that other namespaces' callers follow. `SafeFeed` closes its routes at shared gateways.
   private mutating func closeAll(reachedBy object: MeshObject, teams: Set<String>) -> Bool {
     let namespace: String = object.key.namespace
     let parents: [JSONValue] = Self.spec(of: object)?["parentRefs"]?.array ?? []
@@ -71,7 +71,7 @@ struct ClosedGuards {
     return labels.map { ["selector": .object(["matchLabels": $0])] } ?? [:]
   }
 
-  /// False when the target is none that a policy can have.
+  /// Adds objects that refuse the target's traffic. Returns false if no policy can have such a target.
   private mutating func close(_ target: [String: JSONValue], in namespace: String, _ scope: Scope) -> Bool {
     let denial: [String: JSONValue] = ["action": .string("DENY"), "rules": .array([.object([:])])]
     guard add(.authorizationPolicy, target.merging(denial) { $1 }, in: namespace) != nil else { return false }
@@ -82,7 +82,7 @@ struct ClosedGuards {
     return true
   }
 
-  /// A login whose Secret is missing answers 500.
+  /// Closes a policy's routes with a login whose Secret is missing, since such a login answers 500.
   private mutating func closeRoutes(of policy: JSONValue, in namespace: String) -> Bool {
     let targets: [JSONValue] = (policy["targetRefs"]?.array ?? []) + [policy["targetRef"]].compactMap(\.self)
     let method: JSONValue = .object(["users": .object(["name": .string("(left out by the safe start)")])])

@@ -3,15 +3,15 @@ import Cluster
 import Dispatch
 import Glibc
 
-/// The file `crashes`: records of one size, with a place for this process. It has its whole length from the start, so that a full
-/// disk takes a record. Nothing is synced: only the end of a process counts, and the kernel outlives that.
+/// The file `crashes`: records of one size, with a place for this process. It has its whole length from the start, so that a
+/// full disk takes a record. Nothing is synced: only the end of a process counts, and the kernel outlives that.
 final class CrashFile: Sendable {
   private static let recordBytes = Int(CL_CRASH_RECORD_BYTES)
 
-  /// Of earlier processes, oldest first.
+  /// The records of earlier processes, oldest first.
   let deaths: [CrashRecord]
   private let descriptor: Int32
-  /// Records come from the control loop, which must not wait for the disk.
+  /// Writes in the background, since records come from the control loop, which must not wait for the disk.
   private let writer: DispatchQueue = DispatchQueue(label: "crashes")
 
   init(path: String, kills: CrashRecord.KillCount?) throws(FileError) {
@@ -35,7 +35,7 @@ final class CrashFile: Sendable {
     close(descriptor)
   }
 
-  /// What stands for this process, should it be killed now.
+  /// Sets the record that the next process finds if this one is killed now.
   func setOwn(_ record: CrashRecord?) {
     writer.async { [self] in _ = write(record.map { [$0] } ?? [], from: deaths.count, count: 1) }
   }

@@ -2,9 +2,9 @@
 struct CrashRecord: Equatable, Sendable {
   enum Kind: String {
     case crash
-    /// It did not get through a revision, whatever ended it then.
+    /// The process was stuck at a revision, whatever ended it then.
     case stuck
-    /// It was large. That is a death only if the kernel has killed a process since.
+    /// The process used much memory. That counts as a death only if the kernel has killed a process since.
     case memory
   }
 
@@ -12,10 +12,10 @@ struct CrashRecord: Equatable, Sendable {
   /// The revision that was compiled or served, and the one that was served before it.
   var revision: UInt64
   var previous: UInt64
-  /// `ExtensionFilter.name`
+  /// The `ExtensionFilter.name` of the filter that was running, if any.
   var filter: String?
   var cause: String
-  /// Of `memory`.
+  /// The kernel's count of kills when a `memory` record was written.
   var kills: KillCount?
 
   /// The processes that the kernel has killed for want of memory since one boot.
@@ -24,7 +24,7 @@ struct CrashRecord: Equatable, Sendable {
     var count: Int
   }
 
-  /// What it means to the next process; nil: nothing, as after kill -9 or a power cut.
+  /// Returns the death that this record shows to the next process; nil if it shows none, as after kill -9 or a power cut.
   func settled(by now: KillCount?) -> CrashRecord? {
     guard kind == .memory else { return self }
     guard let kills, let now, kills.boot == now.boot, now.count > kills.count else { return nil }

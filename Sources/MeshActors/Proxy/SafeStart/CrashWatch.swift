@@ -12,10 +12,10 @@ public final class CrashWatch: Sendable {
   private struct State {
     var revision: UInt64 = 0
     var previous: UInt64 = 0
-    /// Times are sums of the looks' intervals: a process that was stopped, or a host that slept, is not stuck.
+    /// The ages add up the intervals between looks, so that a stopped process or a sleeping host does not count as stuck.
     var age = Duration.zero
     var revisionAge = Duration.zero
-    /// nil between two rounds of the compiler.
+    /// How long the compiler's present round has taken; nil between two rounds.
     var roundAge: Duration?
     /// The filter that was running at every look of this round.
     var roundFilter: String?
@@ -23,7 +23,7 @@ public final class CrashWatch: Sendable {
     var own: CrashRecord?
     var hasDeaths: Bool
     var isClosed = false
-    /// The next look, while that is a rare one.
+    /// The timer of the next look while the node rests. A new revision cancels it.
     var restingLook: TimerToken?
 
     var isStuck: Bool { roundAge ?? .zero >= SafeStartLimits.notReadyAfter }

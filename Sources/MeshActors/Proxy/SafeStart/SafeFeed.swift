@@ -7,7 +7,7 @@ import SnapshotModel
 /// Stands between the stored objects and the compiler, and keeps from it what a safe start leaves out.
 struct SafeFeed {
   private var safeStart: SafeStart?
-  /// Fixed once the state has reached the revision of the deaths.
+  /// The suspected objects. They are fixed once the state has reached the revision of the deaths.
   private var suspects: SafeStart.Suspects?
   private var closingFilters: Set<String> = []
   private var closedPlaces: [GatewayLogins.ClosedPlace] = []

@@ -1,22 +1,22 @@
 import Consensus
 import MeshObjects
 
-/// What a node leaves out after it has died twice: a filter, or the objects of the revision. With each further death it goes further
-/// back.
+/// What a node leaves out after it has died twice: a filter, or the objects of the revision. With each further death it goes
+/// further back.
 struct SafeStart: Sendable {
   private enum Reach { case latest, recent, all }
 
-  /// By `ExtensionFilter.name`.
+  /// The filters that are left out, by `ExtensionFilter.name`.
   let filters: Set<String>
   /// The latest revision at which the node died.
   let revision: UInt64
-  /// The latest that it had served before any of those deaths, and how far beyond that to go; nil: only filters are to blame.
+  /// The last revision served before those deaths, and how far to go back from it; nil if only filters are to blame.
   private let blamed: (after: UInt64, reach: Reach)?
   let lastDeath: CrashRecord
 
-  /// nil where the node starts as ever.
+  /// Returns nil if the records give no reason for a safe start.
   init?(after records: [CrashRecord]) {
-    // Nobody should have to wait for a stuck node twice.
+    // Being stuck counts as two deaths, so that nobody has to wait for a stuck node twice.
     let deaths = records.filter { $0.revision > 0 }.flatMap { repeatElement($0, count: $0.kind == .stuck ? 2 : 1) }
     let byFilter = Dictionary(grouping: deaths.compactMap(\.filter)) { $0 }
     let filters = Set(byFilter.filter { $0.value.count >= SafeStartLimits.deaths }.keys)
@@ -35,11 +35,11 @@ struct SafeStart: Sendable {
       }
   }
 
-  /// The objects that it concerns, each with its version then. The safe start is over when one of them has changed.
+  /// The suspected objects, with their versions at the last death. The safe start ends when one of them changes.
   struct Suspects: Sendable {
-    /// Are not compiled.
+    /// The objects that are not compiled.
     var objects: [RecordKey: LogIndex] = [:]
-    /// Hold the filters.
+    /// The objects that define the filters which are left out.
     var owners: [RecordKey: LogIndex] = [:]
     /// What `objects` were before, as far as the history tells.
     var earlier: [RecordKey: ObjectRecord] = [:]
@@ -60,7 +60,7 @@ struct SafeStart: Sendable {
     }
     guard let after = lastTrusted(in: control) else { return suspects }
     var written = stored.filter { $0.value.version.number > after }
-    // The revision only deleted: what was written last is the best guess.
+    // If the revision only deleted objects, those that were written last are the best guess.
     if written.isEmpty, then != nil, let newest = stored.map(\.value.version).max() {
       written = stored.filter { $0.value.version == newest }
     }

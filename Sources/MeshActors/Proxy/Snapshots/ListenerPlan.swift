@@ -8,13 +8,13 @@ import SnapshotModel
 
 /// The ports that a node opens for a snapshot.
 ///
-/// Workers share a port by SO_REUSEPORT. So the system would not refuse a second listener of this node at the same place: it would
-/// give each a part of the connections. Here the second one is refused.
+/// Workers share a port by SO_REUSEPORT. So the system would not refuse a second listener of this node at the same place: it
+/// would give each a part of the connections. Here the second one is refused.
 struct ListenerPlan {
   private(set) var listeners: [ProxyListener] = []
-  /// What cannot be opened because another listener of this node is there.
+  /// The listeners that cannot be opened because another listener of this node has their address.
   private(set) var refused: [ListenerStatus] = []
-  /// By port; 0 for Unix sockets.
+  /// The planned listeners, keyed by port. Unix sockets are under 0.
   private var byPort: [UInt16: [ProxyListener]] = [:]
 
   init(
@@ -24,7 +24,7 @@ struct ListenerPlan {
   ) {
     let hosts = NodeHosts(host, second: secondHost).all
     for host in hosts { add(.meshInbound, meshPort, on: host) }
-    // Applications were told these ports: a Gateway that comes later does not get them.
+    // Outbound ports come before those of Gateways, since applications were already told them.
     for workload in snapshot.localWorkloads { addOutbound(workload, snapshot, host, forwards, captures, hostCaptures) }
     if hostCaptures.values.contains(where: { !$0.inboundPorts.isEmpty }) {
       for address in Self.redirectTargets { add(.capturedInbound, HostRules.inboundPort, on: "\(address)") }
@@ -37,7 +37,7 @@ struct ListenerPlan {
     }
     for workload in snapshot.localWorkloads {
       let facts = snapshot.workloads[workload.workload]
-      // In the host's network, only others than the application would reach an egress listener.
+      // A workload with its own network gets no egress listener: in the host's network, only others would reach it.
       let hasOwnNetwork = WorkloadKey(facts).flatMap { captures[$0] } != nil
       for own in workload.listeners where !(own.isEgress && hasOwnNetwork) {
         add(.sidecar(workload: facts.key, bind: own.bind, port: own.port), own.port, on: own.bind)
@@ -72,7 +72,7 @@ struct ListenerPlan {
     if let port = workload.outboundPort, let key, hostCaptures[key] != nil {
       for address in Self.redirectTargets {
         add(.captured(workload: facts.key), port, on: "\(address)")
-        // UDP, which collides with none of the others.
+        // The name server uses UDP, so it collides with none of the other listeners.
         listeners.append(ProxyListener(.names(workload: facts.key), on: .ip(address, port: port)))
       }
     } else if let port = workload.outboundPort, key.flatMap({ captures[$0] }) == nil {
@@ -111,7 +111,7 @@ struct ListenerPlan {
 
   private static let addressInUse: Int32 = 98
 
-  /// At the same place; or one at every address, where the other one's port is the node's own.
+  /// Whether two listeners on one port collide: at the same address, or by a wildcard address on a mesh or outbound port.
   private static func collide(_ a: ProxyListener, _ b: ProxyListener) -> Bool {
     guard a.isUDP == b.isUDP else { return false }
     guard a.address != b.address else { return true }
@@ -128,7 +128,7 @@ extension ProxyListener.Kind {
     }
   }
 
-  /// For the sentence that says who has a port.
+  /// Describes the listener in the error that says who has a port.
   fileprivate var words: String {
     switch self {
     case .meshInbound: "the mesh port"

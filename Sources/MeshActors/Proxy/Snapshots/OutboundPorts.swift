@@ -5,10 +5,10 @@ import Transport
 
 /// Which outbound port belongs to which workload, over restarts of the node.
 ///
-/// Whoever calls through a port speaks as its workload, and an application is told its port once, when it starts. So a port goes
-/// back only to the workload that had it. Others get it when no port is left that nobody had, the longest gone first.
+/// Whoever calls through a port speaks as its workload, and an application is told its port once, when it starts. So a port
+/// goes back only to the workload that had it. Others get it when no port is left that nobody had, the longest gone first.
 public struct OutboundPorts: Sendable {
-  /// A workload of the same name with another account is another caller.
+  /// The owner of a port. It includes the account, since the same name with another account is another caller.
   public struct Owner: Hashable, Sendable {
     public var workload: WorkloadKey
     public var serviceAccount: DNSLabel
@@ -20,19 +20,19 @@ public struct OutboundPorts: Sendable {
 
   private struct Entry: Hashable {
     var owner: Owner
-    /// The last claim at which its owner was there: the highest ones are of workloads that may still run.
+    /// The number of the last claim at which the owner was registered. Owners with the highest numbers may still run.
     var lastHeld: UInt64
   }
 
   private let first: UInt16
   private var entries: [UInt16: Entry] = [:]
   private var claims: UInt64 = 0
-  /// Nothing is known of earlier lives: the first start, or a lost or unreadable memory.
+  /// Whether former owners are unknown, because this is the first start or the stored ports are lost or unreadable.
   public let isNew: Bool
 
   private static let version: UInt8 = 1
 
-  /// - Parameter saved: `bytes` of the earlier life.
+  /// - Parameter saved: the `bytes` that the node's previous process has stored.
   public init(from first: UInt16, saved: [UInt8]?) {
     self.first = first
     guard let saved, let (claims, entries) = try? Self.decode(saved) else {

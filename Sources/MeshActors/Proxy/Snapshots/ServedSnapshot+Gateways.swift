@@ -7,7 +7,7 @@ extension ServedSnapshot {
     findings.filter { $0.code == Finding.Code.conflictingGateways && $0.severity == .error }
   }
 
-  /// Those of the Gateway API.
+  /// The conflicts that concern listeners of the Gateway API.
   public var unservedListeners: [Finding] { gatewayConflicts.filter { $0.path == .spec / "listeners" } }
 
   /// Listeners and servers whose Secret is missing or unusable.

@@ -41,7 +41,7 @@ public actor SnapshotPublisher {
   public nonisolated var denied: DeniedAct.Report { cluster.denied }
   /// The last state of an earlier run, served until the cluster's current state is known.
   private var remembered: ControlState?
-  /// Does not wait for this actor: status and readiness have to answer while the compiler is stuck.
+  /// The served snapshot. Reading it does not wait for this actor, as status must answer while the compiler is stuck.
   public nonisolated var serving: ServedSnapshot? { get async { published.withLock { $0 } } }
   private nonisolated let published = Mutex<ServedSnapshot?>(nil)
   private var served: ServedSnapshot? { didSet { published.withLock { [served] in $0 = served } } }
@@ -64,7 +64,7 @@ public actor SnapshotPublisher {
   private var isHolding = false
   private var isClosed = false
   private var reopening: Task<Void, Never>?
-  /// Told whenever other ports than before cannot be opened.
+  /// Is called whenever the set of ports that cannot be opened changes.
   private let report: Report
   private var pace = PublicationDebounce()
   private var roundWaiters: [CheckedContinuation<Void, Never>] = []
@@ -88,10 +88,9 @@ public actor SnapshotPublisher {
 
   // MARK: Serving
 
-  /// The revision the workers serve.
   public var servedRevision: UInt64 { served?.snapshot.revision ?? 0 }
 
-  /// Returns when the workers serve the revision or a later one; the revision they serve.
+  /// Waits until the workers serve the revision or a later one, and returns the revision that they serve.
   public func awaitServing(revision: UInt64) async throws -> UInt64 {
     try await wait(for: .revision(revision))
     return servedRevision
@@ -114,7 +113,7 @@ public actor SnapshotPublisher {
     await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in
         waiters[id] = (awaited, continuation)
-        // Cancelled before it stood in the table: nobody would wake it.
+        // Nobody else would wake a task that was cancelled before it entered the table.
         if Task.isCancelled { giveUp(id) }
       }
     } onCancel: {
@@ -159,7 +158,7 @@ public actor SnapshotPublisher {
       // Callers that arrive during this round wait for the next: this one may have begun before their change.
       let waiting = roundWaiters
       roundWaiters = []
-      // A task keeps the stack that it has needed once, here 40 kB, and callers live as long as the node.
+      // The round gets its own task: a task keeps the stack that it once needed, here 40 kB, and callers live for long.
       await Task { await publish() }.value
       for waiter in waiting { waiter.resume() }
     }
@@ -189,7 +188,7 @@ public actor SnapshotPublisher {
     await roundEnds()
   }
 
-  /// The workers go on with what they serve.
+  /// Stops publishing. The workers go on with the snapshot that they serve.
   public func close() async {
     isClosed = true
     reopening?.cancel()
@@ -203,7 +202,7 @@ public actor SnapshotPublisher {
     await refresh()
   }
 
-  /// In a process that was replaced: judges the open connections by what the node's present process knows. Calls must not overlap.
+  /// Runs in a replaced process, and judges its open connections by the present process's state. Calls must not overlap.
   public func follow(_ present: FollowedState, trusting trust: TrustBundle?) async {
     (followed, isDraining) = (present, true)
     if let trust, trust != contexts.holdings?.trust { contexts.holdings?.trust = trust }
@@ -217,7 +216,7 @@ public actor SnapshotPublisher {
     await nextRound()
   }
 
-  /// For what time alone changes: a port that another process releases, or a node that stays dead.
+  /// Schedules a refresh for changes that no event announces: another process releases a port, or a node stays dead.
   private func refreshLater() {
     guard reopening == nil, !isDraining, !isClosed else { return }
     reopening = Task {

@@ -11,19 +11,19 @@ struct WorkloadContexts {
   var bundles: SPIFFEBundleCache.Holdings = SPIFFEBundleCache.Holdings() { didSet { update() } }
   /// The bundles of other sites, by trust domain.
   var sites: [String: TrustBundle] = [:] { didSet { update() } }
-  /// Nil before the first certificates.
+  /// The issuers that workloads trust; nil before the first certificates.
   private(set) var trustedDomains: TrustedDomains?
 
   private var written: SnapshotSettings.WorkloadTLS = SnapshotSettings.WorkloadTLS()
   private var ownDomain: String?
-  /// By the path of the identity: during a renaming, a certificate may still be of the former trust domain.
+  /// The contexts, keyed by the identity's path: during a renaming, a certificate may still be of the former trust domain.
   private var contexts: [[String]: ProxyIdentities.Workload] = [:]
   private var shared: GrowingTrust?
 
   /// The trust domains that are trusted and not the cluster's own.
   var foreign: [String: TrustBundle] { shared?.bundle.foreign ?? sites }
 
-  /// Those that a new site cannot have.
+  /// The trust domains that a new site cannot have.
   var takenDomains: Set<String> {
     written.aliases.union(written.authorities.flatMap(\.trustDomains) + sites.keys + [ownDomain].compactMap(\.self))
   }
