@@ -7,7 +7,8 @@ import Primitives
 import SnapshotModel
 import Transport
 
-/// Gives worker nodes what they have no key for: tokens of their workloads, and the Secrets that those use. Any control node answers.
+/// Gives worker nodes what they have no key for: tokens of their workloads, and the Secrets that those use. Any control node
+/// answers.
 ///
 /// Each request shows a workload by the caller's signed row, which has to be within the caller's grant.
 public distributed actor CredentialActor: MeshActor {
@@ -102,7 +103,7 @@ public struct SecretRequest: Codable, Sendable, CheckedValue {
   public var secrets: [ObjectKey]
   /// The caller's signed row of the workload that uses them; empty where only their CA certificates are wanted.
   public var row: [UInt8]
-  /// Of the configuration by which the caller has found them.
+  /// The revision of the configuration in which the caller has found the Secrets.
   public var revision: UInt64
 
   public init(secrets: [ObjectKey], row: [UInt8], revision: UInt64) {
@@ -129,7 +130,7 @@ extension ClusterView {
 }
 
 extension WorkloadRecord {
-  /// As far as selectors look at it.
+  /// Makes a record with only the fields that selectors look at.
   fileprivate init(_ row: WorkloadRow, on node: NodeName) {
     self.init(
       node: node, name: row.name.string, namespace: row.namespace.string, service: nil,

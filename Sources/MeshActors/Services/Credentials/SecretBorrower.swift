@@ -5,8 +5,8 @@ import MeshObjects
 import Primitives
 import Transport
 
-/// On a worker node: gets from control nodes the Secrets that its workloads use, and keeps them on the disk, so that it serves without
-/// any control node, also after a restart. Does nothing on a control node.
+/// On a worker node: gets from control nodes the Secrets that its workloads use, and keeps them on the disk, so that it serves
+/// without any control node, also after a restart. Does nothing on a control node.
 public actor SecretBorrower {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -40,7 +40,7 @@ public actor SecretBorrower {
     cluster.joinSecrets.take(borrowed: Dictionary(kept.map { ($0.key, $0) }) { $1 })
   }
 
-  /// For `status`.
+  /// Sentences for `status` about the Secrets that this node lacks.
   public var notes: [String] {
     let rights = cluster.view.control.rights
     return [troubles.lasting].compactMap(\.self)
@@ -80,7 +80,7 @@ public actor SecretBorrower {
     return true
   }
 
-  /// The Secrets to have, each with a workload that uses it; without one where its CA certificates are enough.
+  /// Returns the Secrets that this node needs, each with a workload that uses it, or nil if its CA certificates are enough.
   private func wanted(_ view: ClusterView, _ catalog: SecretCatalog) -> [RecordKey: WorkloadKey?] {
     let node = cluster.local.name
     var wanted = Dictionary(catalog.authorities.map { ($0, WorkloadKey?.none) }) { $1 }
@@ -98,7 +98,7 @@ public actor SecretBorrower {
   }
 
   private func borrow() async {
-    // A node that has just joined learns its class now. Until then its Secrets count as unreadable, and no catalog would have them.
+    // A node that has just joined learns its class now. Until then its Secrets are unreadable, and in no catalog.
     if cluster.secrets.borrowed == nil { await keep([:]) }
     let decoded = await snapshots.decoded
     let (view, seal) = (cluster.view, cluster.secrets)
@@ -107,7 +107,7 @@ public actor SecretBorrower {
     self.catalog = catalog
     let wanted = wanted(view, catalog)
     let namespaces = view.control.rights.workers[cluster.local.name]?.entries.map(\.namespace.string) ?? []
-    // One that is unused stays while it is current: after a restart the workloads register again, perhaps without a control node.
+    // An unused Secret stays while it is current: after a restart, workloads may register again without a control node.
     var held = (seal.borrowed ?? [:]).filter { key, secret in
       guard !secret.isWhole || (namespaces.contains(key.namespace) && !withheld.contains(key)) else { return false }
       guard secret.version <= view.control.revision.number else { return true }

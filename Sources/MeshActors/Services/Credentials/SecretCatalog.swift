@@ -5,8 +5,8 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// Decides which Secrets of one revision a worker node may have. The worker node knows by it what to ask for, and the control node
-/// what to give.
+/// Decides which Secrets of one revision a worker node may have. The worker node knows by it what to ask for, and the control
+/// node what to give.
 struct SecretCatalog: Sendable {
   let revision: LogIndex
   private var secrets: [RecordKey: (record: ObjectRecord, secret: Secret)] = [:]
@@ -31,8 +31,8 @@ struct SecretCatalog: Sendable {
 
   /// The Secrets that a workload uses: those that its node may have, and those that need a wider grant.
   ///
-  /// A worker node writes the labels of its workloads itself, and says which are gateways. So a Secret that depends on either needs a
-  /// grant for its whole namespace, under which the node may run any such workload.
+  /// A worker node writes the labels of its workloads itself, and says which are gateways. So a Secret that depends on either
+  /// needs a grant for its whole namespace, under which the node may run any such workload.
   func secrets(
     of workload: WorkloadRecord, hosts: [String], under grant: WorkerGrant?
   ) -> (granted: Set<RecordKey>, withheld: Set<RecordKey>) {
@@ -44,7 +44,7 @@ struct SecretCatalog: Sendable {
     return (granted, used.subtracting(granted))
   }
 
-  /// Whoever has the key of a login's cookies can pass as any of its users.
+  /// Whether a worker node's gateway may have the key of a login's cookies, with which it can pass as any user.
   ///
   /// - Parameter policy: `namespace/name`.
   func grantsLogin(_ policy: String, to gateway: WorkloadRecord, hosts: [String], under grant: WorkerGrant?) -> Bool {
@@ -55,7 +55,7 @@ struct SecretCatalog: Sendable {
     }
   }
 
-  /// On a control node: the values of a Secret for a worker node; nil when there is no such Secret, or it is a CA that no node can use.
+  /// Runs on a control node, and returns a Secret's values for a worker node; nil if it is missing or an unusable CA.
   ///
   /// - Parameter now: seconds since 1970.
   func lend(_ key: RecordKey, isWhole: Bool, now: Int64) -> BorrowedSecret? {
@@ -65,7 +65,7 @@ struct SecretCatalog: Sendable {
       guard let authority = try? OperatorAuthority(files: secret.data, now: now) else { return nil }
       values = authority.publicFiles
     } else if !isWhole {
-      // Written anew, since a file of certificates may hold a key as well.
+      // The certificates are encoded anew, since their file may hold a key as well.
       values = ["ca.crt": ((try? Certificate.parse(pem: secret.authorities ?? [])) ?? []).flatMap(\.pem)]
     }
     return BorrowedSecret(key, record, isWhole: isWhole, values: values)

@@ -13,7 +13,7 @@ public struct TokenBorrower: Sendable {
     self.system = system
   }
 
-  /// False on a control node, which signs for itself.
+  /// Whether this node has to borrow tokens. A control node signs its own.
   var isNeeded: Bool { cluster.isWorker }
 
   func token(of workload: WorkloadKey?, for audiences: [String]) async throws(WorkloadAPI.Refusal) -> [UInt8] {

@@ -7,8 +7,8 @@ import Protobuf
 
 /// Signs and verifies the tokens by which workloads say who they are where no certificate reaches (JWT-SVID).
 ///
-/// Each control node signs for its own workloads and for those of worker nodes, with the key of its authority: who trusts the certificates
-/// of the mesh has the key already, and a node that is forgotten takes the tokens that it has signed with it.
+/// Each control node signs for its own workloads and for those of worker nodes, with the key of its authority: who trusts the
+/// certificates of the mesh has the key already, and a node that is forgotten takes the tokens that it has signed with it.
 struct TokenIssuer: Sendable {
   private let authority: NodeAuthority
   private let clock: WallClock
@@ -18,7 +18,7 @@ struct TokenIssuer: Sendable {
     self.clock = clock
   }
 
-  /// `JWTSVIDRequest` and its answer.
+  /// Answers a `JWTSVIDRequest`.
   func issue(for request: [UInt8], to caller: WorkloadAPI.Credentials) throws(WorkloadAPI.Refusal) -> [UInt8] {
     let identity = caller.identity.id
     guard let token = token(of: identity, for: try Self.audiences(in: request, of: identity)) else {
@@ -58,7 +58,7 @@ struct TokenIssuer: Sendable {
     return response.bytes
   }
 
-  /// `ValidateJWTSVIDRequest` and its answer.
+  /// Answers a `ValidateJWTSVIDRequest`.
   func validate(_ request: [UInt8], by trusted: TrustedDomains) throws(WorkloadAPI.Refusal) -> [UInt8] {
     var (audience, text) = ("", "")
     for (number, value) in try Self.texts(of: request) {
@@ -106,7 +106,7 @@ enum ClaimsMessage {
     return message.bytes
   }
 
-  /// A `Value` is one of several kinds, so that what is zero or empty is written, too: its tag says which it is.
+  /// Encodes a `Value`. Zero and empty values are written too, since only the tag tells their kind.
   private static func value(_ value: JSONValue) -> [UInt8] {
     var message = ProtobufWriter()
     switch value {

@@ -7,8 +7,8 @@ import Networking
 import Primitives
 import Protobuf
 
-/// SPIFFE's Workload API: gives each application of this host the certificate and tokens of its own workload. The caller is known by its
-/// process, which `mesh-node run` has started or shares a systemd service and a user with.
+/// SPIFFE's Workload API: gives each application of this host the certificate and tokens of its own workload. The caller is
+/// known by its process, which `mesh-node run` has started or shares a systemd service and a user with.
 public struct WorkloadAPI: Sendable {
   private let workloads: LocalWorkloads
   private let identities: CertificateManager
@@ -81,7 +81,7 @@ public struct WorkloadAPI: Sendable {
     var last: Credentials?
     while call.isOpen {
       let present: Credentials = try await caller(call)
-      // A message has the CAs of all nodes.
+      // A message is built only after a change, since it holds the CAs of all nodes.
       if last.map({ $0.identity.chain != present.identity.chain || !$0.trusted.isSame(as: present.trusted) }) ?? true {
         let next = message(present)
         if next != sent { call.send(next) }
@@ -151,7 +151,7 @@ public struct WorkloadAPI: Sendable {
     return response.bytes
   }
 
-  /// A map by trust domain; one that has nothing is left out.
+  /// Writes a map keyed by trust domain, without the domains whose value is empty.
   private static func write(
     _ field: Int, _ trusted: TrustedDomains, to response: inout ProtobufWriter,
     _ value: (String, TrustedDomains.Domain) -> [UInt8]

@@ -63,7 +63,7 @@ public distributed actor JoinSecretActor: MeshActor {
     return true
   }
 
-  /// As `prepare`, where the present secret is lost and nothing can be sealed with it.
+  /// Keeps a coming join secret that is sent unsealed, because the present one is lost and cannot seal it.
   public distributed func keep(_ secret: [UInt8]) async throws -> Bool {
     guard secret.count <= ClusterLimits.secretFileBytesMax, let next = JoinSecret(bytes: secret) else { return false }
     try store(next)

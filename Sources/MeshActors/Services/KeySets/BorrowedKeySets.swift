@@ -4,12 +4,12 @@ import Traffic
 
 /// Key sets that another node has fetched from services of the mesh. They serve `explain` only, never a request.
 public struct BorrowedKeySets: Codable, Sendable {
-  /// By URL or issuer.
+  /// The key sets as JSON, keyed by URL or issuer.
   private var documents: [String: String] = [:]
 
   public init() {}
 
-  /// This node's own, to lend.
+  /// Collects this node's key sets of these names, to lend them to another node.
   public init(_ names: [String], of snapshots: SnapshotPublisher) async {
     for (source, set) in await snapshots.serving?.keySets ?? [:] {
       if let name = source.name, names.contains(name) { documents[name] = String(decoding: set.bundle, as: UTF8.self) }
@@ -24,7 +24,7 @@ public struct BorrowedKeySets: Codable, Sendable {
 
   public mutating func add(_ other: BorrowedKeySets) { documents.merge(other.documents) { $1 } }
 
-  /// The node's own keys, and these.
+  /// Returns the node's own keys together with the borrowed ones.
   public func keys(for rules: [TokenRule], besides snapshots: SnapshotPublisher) async -> TokenKeys {
     var sets = await snapshots.serving?.keySets ?? [:]
     for source in rules.map(\.keys) {

@@ -3,15 +3,16 @@ import JOSE
 import Primitives
 import SnapshotModel
 
-/// Keeps the key sets that tokens are verified with (Istio, RequestAuthentication `jwksUri`, or the issuer's own discovery): fetched ahead
-/// of time, the last good one kept, in memory and on the disk. Where none was ever fetched there is none, and tokens are refused.
+/// Keeps the key sets that tokens are verified with (Istio, RequestAuthentication `jwksUri`, or the issuer's own discovery):
+/// fetched ahead of time, the last good one kept, in memory and on the disk. Where none was ever fetched there is none, and
+/// tokens are refused.
 ///
-/// Many people can configure these URLs, and they are fetched from inside the network: so a fetch keeps to the
-/// `ObjectReach`, and follows no redirect.
+/// Many people can configure these URLs, and they are fetched from inside the network: so a fetch keeps to the `ObjectReach`,
+/// and follows no redirect.
 public struct JWKSCache: Sendable {
   /// The cache's content at one moment.
   public struct Holdings: Sendable {
-    /// Later ones have higher numbers.
+    /// The version grows with each change, so that older holdings never replace newer ones.
     public var version: UInt64 = 0
     public var sets: [TokenRule.KeySource: JSONWebKeySet] = [:]
 
@@ -65,11 +66,11 @@ public struct JWKSCache: Sendable {
 
   public var statuses: [DocumentStatus<JSONWebKeySet>] { get async { await documents.statuses } }
 
-  /// Makes these all the rules whose key sets are kept. Returns when what the disk remembers of new ones is handed on.
+  /// Keeps the key sets of exactly these rules. Returns when the stored copies of the new ones have been handed on.
   ///
   /// - Parameters:
-  ///   - servers: of the sources in the mesh. Those are fetched only while a workload of this node verifies their tokens.
-  ///   - revision: of the configuration, whose policies may admit a fetch that was denied.
+  ///   - servers: the key servers in the mesh. They are asked only while a workload of this node verifies their tokens.
+  ///   - revision: the revision of the configuration, whose policies may admit a fetch that was denied.
   public func want(_ rules: [TokenRule], servers: [TokenRule.KeySource: [KeyServer]] = [:], revision: UInt64 = 0) async {
     var sources: [DocumentSource: Duration] = [:]
     for rule in rules {
@@ -100,7 +101,7 @@ public struct JWKSCache: Sendable {
   /// Returns when each new key set has been fetched and handed on, or has failed once. False where there are no key sets.
   package func settle() async -> Bool { await documents.settle { [reach] in reach.isTeam($0.namespace) } }
 
-  /// Asks for a key set early that did not have the key of some token. Anybody can send such a token, so this is done once a minute.
+  /// Fetches a key set early because it lacks a token's key. Anybody can send such a token, so at most once a minute.
   public func refreshNow(_ source: TokenRule.KeySource) async {
     if let source = DocumentSource(source) { await documents.refreshNow(source) }
   }
@@ -109,7 +110,7 @@ public struct JWKSCache: Sendable {
 }
 
 extension DocumentSource {
-  /// nil where nothing is fetched, or from nowhere: `apply` has said so.
+  /// Returns nil for inline keys, and for an invalid URL, which `apply` has already reported.
   fileprivate init?(_ source: TokenRule.KeySource) {
     do throws(NameError) {
       switch source {

@@ -16,7 +16,7 @@ public struct KeyServerClient: Sendable {
     self.proxy = proxy
   }
 
-  /// Nil when the URL leads out of the mesh.
+  /// Fetches a document from a service of the mesh. Returns nil if the URL leads out of the mesh.
   ///
   /// - Parameter addresses: judges endpoints that are no workloads, as it judges the addresses of hosts outside the mesh.
   func document(

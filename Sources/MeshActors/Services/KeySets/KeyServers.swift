@@ -16,7 +16,7 @@ public final class KeyServers: SnapshotInput, SnapshotSubscriber {
   /// Yields when `all` has changed, for one reader.
   public let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-  /// Those of the snapshot that is served. Sources that are not here are outside the mesh.
+  /// The key servers of the served snapshot. Sources that are not listed are outside the mesh.
   public var all: [TokenRule.KeySource: [KeyServer]] { state.withLock { $0.servers } }
 
   package init() {}

@@ -31,7 +31,7 @@ package struct CookieKey: Equatable, Sendable {
 
   package static func members(of control: ControlState) -> Set<String> { Set(control.trust.anchors.map(\.node.string)) }
 
-  /// The record that has to follow `old`; nil where that may stay. The key changes only when one of its nodes is no member any more.
+  /// Returns the record to replace `old`, or nil if that may stay. The key changes only when one of its nodes has left.
   package static func successor(of old: CookieKey?, members: Set<String>, _ seal: SecretSeal) -> CookieKey? {
     guard let old, old.nodes.isSubset(of: members), let key = seal.open(old.sealed) else {
       return CookieKey(sealed: seal.seal(secureRandom(count: AEAD.keyBytes)), nodes: members)

@@ -12,9 +12,9 @@ import Transport
 /// What `LoginActor` asks of the controller of logins.
 package protocol LoginSessions: Sendable {
   func refreshHere(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Result<LoginSession, LoginFailure>
-  /// - Parameter spreads: returns when the nodes in reach know of them.
+  /// - Parameter spreads: whether to tell the nodes in reach of the logouts, and wait until they know.
   func revoke(_ logins: RevokedLogins, of policy: String, spreads: Bool) async
-  /// Empty where the asker's digest shows that it knows the same.
+  /// Returns the policy's revoked logins, or nothing if the asker's digest shows that it knows the same.
   func revoked(of policy: String, unless digest: [UInt8]) async -> [UInt8]
 }
 
@@ -42,7 +42,7 @@ public distributed actor LoginActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// - Parameter name: `Login.keyName`.
+  /// Returns the cookie key of the login with this `Login.keyName`.
   public distributed func key(_ name: String) async throws -> [UInt8] {
     let login: Login = try await permitted(String(name.prefix { $0 != "@" }))
     guard login.keyName == name, let key = CookieKey(in: cluster.view.control)?.key(named: name, cluster.secrets) else {
@@ -51,7 +51,7 @@ public distributed actor LoginActor: MeshActor {
     return key
   }
 
-  /// Returns a `RefreshReply`.
+  /// Refreshes a session on this node, and returns the outcome as a `RefreshReply`.
   public distributed func refresh(_ policy: String, _ session: [UInt8]) async throws -> [UInt8] {
     let login: Login = try await permitted(policy)
     guard login.problem == nil, let oidc = login.oidc, let session = LoginSession(bytes: session) else {

@@ -7,12 +7,12 @@ import Synchronization
 /// Hands the logins of the served configuration from the publisher to the `LoginController`.
 package final class ServedLogins: SnapshotInput {
   package struct State: Equatable {
-    /// Of the whole mesh.
+    /// The logins of the whole mesh.
     package var all: [Login] = []
     /// The policies that requests can meet at this node's gateways.
     package var local: Set<String> = []
     package var key: CookieKey?
-    /// Nodes have come or gone since the key's record was written. That counts while there is no login, too: the key serves the next.
+    /// Whether nodes have come or gone since the key was written. That matters without logins too, as the next one uses it.
     package var isKeyOutdated: Bool = false
   }
 

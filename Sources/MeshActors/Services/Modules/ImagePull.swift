@@ -27,7 +27,7 @@ struct ImageReference: Equatable {
     else { throw WasmError("it is no image name; write oci://registry/repository:tag") }
   }
 
-  /// Pull Secrets name registries by host or by URL.
+  /// Returns a registry's canonical host, since pull Secrets name registries by host or by URL.
   static func canonical(registry text: String) -> String {
     let host = text.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }.lowercased()
     return ["docker.io", "index.docker.io"].contains(host) ? dockerHub : host
@@ -153,7 +153,7 @@ private struct RegistryLogin {
 
   /// A refresh token of OAuth 2, as `docker login` keeps it for Azure's and other registries.
   var identityToken: String? { text("identitytoken") }
-  /// The registry takes it as it is.
+  /// A bearer token that the registry accepts directly.
   var registryToken: String? { text("registrytoken") }
 
   var basic: [HTTPField] {

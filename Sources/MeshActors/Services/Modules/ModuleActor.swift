@@ -16,7 +16,7 @@ public distributed actor ModuleActor: MeshActor {
 
   public distributed func part(_ key: String, _ offset: Int) async throws -> ModulePart { await loader.part(key, at: offset) }
 
-  /// Of a private image that the root namespace names: worker nodes run it, and do not get its pull Secret.
+  /// Returns a part of a private image that the root namespace names. Worker nodes run it, but do not get its pull Secret.
   public distributed func meshWidePart(_ key: String, _ offset: Int) async throws -> ModulePart {
     await loader.meshWidePart(key, at: offset)
   }
@@ -26,7 +26,7 @@ public distributed actor ModuleActor: MeshActor {
 public struct ModulePart: Codable, Sendable {
   /// The digest of the whole module; nil when the node does not have it.
   var digest: String?
-  /// Empty at the end.
+  /// The bytes from the requested offset on; empty at the end of the module.
   var bytes: [UInt8] = []
   /// The node has tried to get the module, so others should not wait for it.
   var hasFailed = false

@@ -15,7 +15,7 @@ enum ModuleArchive {
     return Array(file.content)
   }
 
-  /// As far as the archive is whole (POSIX, ustar).
+  /// Returns the files of a tar archive (POSIX, ustar), up to the first damaged entry.
   private static func files(inTar bytes: [UInt8]) -> [(name: String, content: ArraySlice<UInt8>)] {
     let (block, nameField, sizeField) = (512, 0..<100, 124..<136)
     var files: [(name: String, content: ArraySlice<UInt8>)] = []

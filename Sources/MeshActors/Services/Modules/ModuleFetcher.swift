@@ -67,13 +67,13 @@ struct BusyOrigin: Error, CustomStringConvertible {
   private let status: Int
   let pause: Duration
 
-  /// nil for other responses.
+  /// Returns nil unless the response asks for a pause.
   init?(_ response: HTTPClient.Response) {
     let asked = response.header("retry-after")
     guard response.status == 429 || response.status == 503 && asked != nil else { return nil }
     status = response.status
     var seconds = asked.flatMap { parseDecimal($0.utf8) }
-    // By the server's own clock.
+    // A date is compared with the server's own clock, which may differ from this node's.
     if let then = asked.flatMap(HTTPDate.unixSeconds), let now = response.header("date").flatMap(HTTPDate.unixSeconds) {
       seconds = UInt64(clamping: then - now)
     }

@@ -2,7 +2,7 @@ import Cluster
 import Glibc
 import WebAssembly
 
-/// Modules on the disk: `DIGEST.wasm`, its machine code `DIGEST.compiled`, and `KEY.source` with the digest that a source has led to.
+/// Modules on the disk: `DIGEST.wasm`, its machine code `DIGEST.compiled`, and `KEY.source` with a source's digest.
 struct ModuleFiles: Sendable {
   private static let digestLength = 64
 
@@ -19,7 +19,7 @@ struct ModuleFiles: Sendable {
     return try compile(bytes, digest)
   }
 
-  /// Other nodes can get the module while this one compiles it. One that does not compile is fetched again.
+  /// Stores the module before compiling it, so that other nodes can get it meanwhile. One that fails is fetched again.
   func compileAndKeep(_ bytes: [UInt8], as key: String) throws -> WasmModule {
     let digest = bytes.hexDigest
     try createDirectories(directory)
@@ -50,7 +50,7 @@ struct ModuleFiles: Sendable {
     return count < 0 ? nil : ModulePart(digest: digest, bytes: Array(bytes[..<count]))
   }
 
-  /// A file's time is that of its last use.
+  /// Removes the files that have been unused for long. A file's modification time records its last use.
   func removeUnused(keeping keys: [String]) {
     guard let listing = opendir(directory) else { return }
     defer { closedir(listing) }

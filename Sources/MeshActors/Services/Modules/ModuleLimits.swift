@@ -4,18 +4,18 @@ import Primitives
 enum ModuleLimits {
   /// Bytes of a module, packed and unpacked (as in Istio). The largest in use have some 20 MB.
   static let bytes = 256 << 20
-  /// Manifests, tokens and pull Secrets; registries take manifests of 4 MiB.
+  /// The limits for manifests, tokens and pull Secrets. Registries take manifests of 4 MiB.
   static let document = JSONValue.Limits(bytes: 4 << 20, depth: 32, values: 50_000)
-  /// One request to an origin: 20 MB at 3 Mbit/s.
+  /// The time for one request to an origin, which is enough for 20 MB at 3 Mbit/s.
   static let fetchTime: Duration = .seconds(60)
-  /// Registries and release pages redirect to object stores (as many as Go follows).
+  /// The most redirects to follow, as in Go. Registries and release pages redirect to object stores.
   static let redirects = 10
-  /// A busy origin is asked again this often within one load, if it asks for no longer a pause: requests wait 15 s for a module.
+  /// How often one load retries a busy origin, and the longest pause that it accepts. Requests wait 15 s for a module.
   static let busyRetries = 3
   static let busyPause: Duration = .seconds(4)
   /// The longest `Retry-After` that is obeyed between two loads.
   static let retryAfterSeconds: UInt64 = 3_600
-  /// One remote call's part of a module, so that other calls of the link pass between.
+  /// The bytes of a module in one remote call. Small parts let other calls on the link pass in between.
   static let partBytes = 512 << 10
   static let peerTime: Duration = .seconds(5)
   /// How long a node leaves the fetch to another, and how often it asks that node meanwhile.
@@ -23,6 +23,6 @@ enum ModuleLimits {
   static let peerPause: Duration = .milliseconds(200)
   /// The delay before a failed load is repeated.
   static let backoff = Backoff(from: .seconds(2), upTo: .seconds(60))
-  /// Unused files stay for a rollback (Istio, `WASM_MODULE_EXPIRY`).
+  /// How long unused files stay for a rollback (Istio, `WASM_MODULE_EXPIRY`).
   static let unusedSeconds = 86_400
 }

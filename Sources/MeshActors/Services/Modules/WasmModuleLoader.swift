@@ -12,8 +12,8 @@ import WebAssembly
 
 /// Gets the modules of the mesh's plug-ins, compiles them, and gives them to the workers.
 ///
-/// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to the
-/// origin; when it fails, the next one does. Worker nodes give no copies, and get only those whose pull Secret they lack.
+/// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to
+/// the origin; when it fails, the next one does. Worker nodes give no copies, and get only those whose pull Secret they lack.
 public actor WasmModuleLoader {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -24,7 +24,7 @@ public actor WasmModuleLoader {
   private var tasks: [ModuleSource: Task<Void, Never>] = [:]
   private var loaded = LoadedModules()
   private var publication: Task<Void, Never>?
-  /// Compiling takes seconds, which Swift's few threads do not have.
+  /// Modules are compiled on this queue, since that would block one of Swift's few threads for seconds.
   private let queue = DispatchQueue(label: "modules")
 
   /// - Parameter library: Wasmtime's file; nil: the usual places.
@@ -41,7 +41,7 @@ public actor WasmModuleLoader {
     Wasmtime.use(library: library)
   }
 
-  /// Makes these all the modules that are kept.
+  /// Replaces the set of wanted modules: loads the new ones and drops the rest.
   public func want(_ sources: Set<ModuleSource>) {
     guard sources != Set(tasks.keys) else { return }
     files.removeUnused(keeping: sources.union(tasks.keys).map(\.key))
@@ -56,7 +56,7 @@ public actor WasmModuleLoader {
 
   public var isLoading: Bool { tasks.keys.contains { loaded[$0] == nil } }
 
-  /// One for each module that is not ready.
+  /// A problem for each module that is not ready.
   public var problems: [Problem] {
     tasks.keys.compactMap { source -> Problem? in
       switch loaded[source] {
@@ -132,7 +132,7 @@ public actor WasmModuleLoader {
     }
   }
 
-  /// nil when it is this node's turn to go to the origin.
+  /// Gets the module from another node. Returns nil when it is this node's turn to go to the origin.
   private func fromPeers(_ source: ModuleSource) async throws -> [UInt8]? {
     let (own, deadline) = (cluster.local.name, ContinuousClock.now + ModuleLimits.peerWait)
     guard !cluster.isWorker || source.lacksCredentials else { return nil }
@@ -177,17 +177,17 @@ public actor WasmModuleLoader {
 }
 
 extension ModuleSource {
-  /// Names it on disks and between nodes. With the credentials in it, knowing a private image's name does not get its copy.
+  /// The module's name on disks and between nodes. It covers the credentials, so a private image's name alone gets no copy.
   fileprivate var key: String { lacksCredentials ? sealedKey : key(with: [credentials, version]) }
 
-  /// Its key on worker nodes that lack the pull Secret. With one part more, it equals no key with credentials.
+  /// The module's key on worker nodes that lack the pull Secret. With one part more, it equals no key with credentials.
   fileprivate var sealedKey: String { key(with: [[], version, []]) }
 
   private func key(with parts: [[UInt8]]) -> String {
     ([Array(url.utf8), Array((sha256 ?? "").utf8)] + parts).flatMap { SHA256.hash($0) }.hexDigest
   }
 
-  /// Without the query, which may hold a signature.
+  /// The URL for messages. It lacks the query, which may hold a signature.
   fileprivate var shownURL: Substring { url.prefix { $0 != "?" } }
 }
 

@@ -46,7 +46,7 @@ public distributed actor RateLimitActor: MeshActor {
     return await lendHere(ask, to: node, among: nodes)
   }
 
-  /// A worker node borrows for itself, from the limits of its own workloads, and its word on the loans of others does not count.
+  /// Confines a worker node's request: it borrows only for itself, from its workloads' limits, and reports no other loans.
   private func permitted(_ ask: RateLimitAsk) async throws -> RateLimitAsk {
     guard let caller = RemoteCall.peer, !cluster.peerClass(of: caller).speaksForTheLog else { return ask }
     let teams = cluster.view.control.rights.teamNames
@@ -93,7 +93,7 @@ public distributed actor RateLimitActor: MeshActor {
     }
   }
 
-  /// The node that keeps the budget when this one is gone knows how much of it is lent.
+  /// Tells the budget's next owner how much is lent, so that it can take over when this node is gone.
   private func tellNext(_ note: RateLimitNote) {
     guard let next = cluster.owners(ofRateLimit: note.budget)?.next, next != cluster.local.name
     else { return }
@@ -115,7 +115,7 @@ extension ClusterRuntime {
     owners(ofRateLimit: budget)?.owner
   }
 
-  /// Only control nodes keep budgets for others. A worker node that reaches none keeps its own.
+  /// Returns a budget's owner and successor among the control nodes. A worker node that reaches none keeps its own budgets.
   nonisolated func owners(ofRateLimit budget: [UInt8]) -> (owner: NodeName, next: NodeName?)? {
     let rights = view.control.rights
     let keepers = nodesInReach.filter { !rights.isWorker($0) }

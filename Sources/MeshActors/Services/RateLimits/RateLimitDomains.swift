@@ -28,7 +28,7 @@ struct RateLimitDomains {
   }
 
   func allow(_ ask: RateLimitAsk, under grant: WorkerGrant) -> Bool {
-    // Another length of the window would restart the count.
+    // The window must be the one in the budget's name, since another length would restart the count.
     let hasItsWindow = RateLimit.Unit.allCases.contains {
       $0.seconds == ask.seconds && ask.budget.suffix($0.rawValue.utf8.count).elementsEqual($0.rawValue.utf8)
     }

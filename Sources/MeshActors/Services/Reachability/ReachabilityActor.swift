@@ -10,9 +10,9 @@ public distributed actor ReachabilityActor: MeshActor {
   public static let name = "reachability"
   public static let targets = ActorTargets.reachability
 
-  /// Long enough for one lost SYN to be sent again.
+  /// The time for one probe, which is long enough for a lost SYN to be sent again.
   private static let connectTimeout: Duration = .seconds(2)
-  /// More than a cluster has voters.
+  /// The most peers that are probed at once, which is more than a cluster has voters.
   private static let probesMax = 8
 
   private let cluster: ClusterRuntime
@@ -32,10 +32,10 @@ public distributed actor ReachabilityActor: MeshActor {
     return await ConnectProbe.probe(address, within: Self.connectTimeout, on: cluster.links.loop) == .healthy
   }
 
-  /// The caller's proxy could not connect to this node. Other members then try, so one node's word takes nobody out of service.
+  /// Hears that the caller could not connect to this node. Others then try, so one node's word takes nobody out of service.
   public distributed func doubt() async throws { doubted() }
 
-  /// A worker node could announce the address of any host, so it is probed only at the address of its link. Nil for other nodes.
+  /// Returns the address of a worker node's link, since it could announce any host's address; nil for other nodes.
   private func provenHost(of member: Member) throws -> String? {
     guard let caller = RemoteCall.peer, !cluster.peerClass(of: caller).speaksForTheLog else { return nil }
     guard let linked = caller.host else { throw MeshError(.unavailable, "\(cluster.local.name) has no link to the caller") }
@@ -46,7 +46,7 @@ public distributed actor ReachabilityActor: MeshActor {
         remedy: "its link comes from \(linked)"))
   }
 
-  /// Whether the link port of any other node that this one knows takes a connection. The kernel answers for a busy process, too.
+  /// Whether the link port of any known peer takes a connection. The kernel answers for a busy process, too.
   public static func anyPeerListens(_ cluster: ClusterRuntime) async -> Bool {
     let seeds = Set(cluster.view.dialled + cluster.local.seeds).filter { $0.name != cluster.local.name }
     let addresses = seeds.shuffled().prefix(probesMax).compactMap {

@@ -16,13 +16,13 @@ public struct SiteSnapshot: Sendable {
   }
 
   package var ledger: SiteRecords = SiteRecords()
-  /// Those of this site.
+  /// The borders of this site.
   public internal(set) var borders: [NodeName: Border] = [:]
   public internal(set) var sites: [DNSLabel: SiteView] = [:]
-  /// Only on a border.
+  /// The services that this site exports. Only a border fills them in.
   package var exports: [ExportedService] = []
   package var trustDomain: String = ""
-  /// See `DomainRule`.
+  /// The trust domains that a new site cannot have; see `DomainRule`.
   package var takenDomains: Set<String> = []
 
   public var sorted: [SiteView] { sites.sorted { $0.key < $1.key }.map(\.value) }
@@ -30,7 +30,7 @@ public struct SiteSnapshot: Sendable {
   /// The sites with which this one shares a key.
   package var joined: [DNSLabel] { ledger.records.values.filter { !$0.isInvited }.map(\.name) }
 
-  /// Of the live borders that listen.
+  /// The addresses of this site's live borders that listen.
   public var addresses: [BorderAddress] {
     let all: Set<BorderAddress> = Set(borders.values.filter(\.isLive).compactMap(\.status.address))
     return Array(all.sorted { $0.description < $1.description }.prefix(SiteLimits.addressesMax))
@@ -60,7 +60,7 @@ public final class LocalSites: SiteCrossing, SnapshotSubscriber {
     if !siteSnapshot.sites.isEmpty || runtime.withLock({ $0 != nil }) { changes.signal() }
   }
 
-  /// - Parameter trust: by trust domain.
+  /// - Parameter trust: the foreign trust bundles, keyed by trust domain.
   func foreignDomains(_ trust: [String: TrustBundle], _ siteSnapshot: SiteSnapshot) -> ForeignDomains? {
     if trust.isEmpty { return nil }
     let names: [(String, DNSLabel)] = siteSnapshot.sites.compactMap { name, site in site.record.trustDomain.map { ($0, name) } }

@@ -4,7 +4,7 @@ import Sites
 
 /// The trust bundles of other sites. Each CA is parsed once, and a site that has not changed keeps its bundle.
 struct SiteBundles {
-  /// By trust domain.
+  /// The bundles, keyed by trust domain.
   private(set) var bundles: [String: TrustBundle] = [:]
   private var sources: [String: (trust: SiteTrust, parsed: [SiteAuthority: Certificate])] = [:]
 
@@ -44,7 +44,7 @@ struct SiteBundles {
 }
 
 extension SiteTrust {
-  /// This site's own, without the CAs of `caCertificates`: trust is not passed on.
+  /// Describes this site's own CAs to other sites. Those of `caCertificates` are left out, since trust is not passed on.
   package init(_ bundle: TrustBundle) {
     self.init()
     version = bundle.version

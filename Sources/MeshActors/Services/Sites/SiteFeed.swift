@@ -18,7 +18,7 @@ package struct SiteFeed: SnapshotInput {
   private let local: NodeName
   private let clock: WallClock
   private var siteBundles: SiteBundles = SiteBundles()
-  /// By border, site and name.
+  /// The borders' rows, keyed by border, site and name.
   private var rows: [NodeName: [String: [String: BorderRow]]] = [:]
   private var stale: Set<String> = []
   private var mark: UInt64?
@@ -45,7 +45,7 @@ package struct SiteFeed: SnapshotInput {
     read(view.registry)
     if rows.isEmpty, stale.isEmpty { return false }
     var borders: [NodeName: SiteSnapshot.Border] = [:]
-    // A worker node could otherwise draw the calls for any service of another site to itself.
+    // Only control nodes count as borders, or a worker node could draw the calls for any other site's service to itself.
     for (node, sites) in rows where control.trust.nodes.contains(node) && !control.rights.isWorker(node) {
       guard case .border(let status)? = sites[""]?[""] else { continue }
       borders[node] = SiteSnapshot.Border(status: status, isLive: view.member(node)?.state.isLive == true)
@@ -76,7 +76,7 @@ package struct SiteFeed: SnapshotInput {
     sites.compiled.withLock { $0 = known }
   }
 
-  /// Each node has an order of its own, which spreads the nodes over the borders.
+  /// Returns the borders' reports on a site. Each node orders them differently, which spreads the nodes over the borders.
   private func reports(of site: DNSLabel) -> [SiteView.Report] {
     current.borders.sorted { FNV1a.hash("\($0.key)/\(local)/".utf8) < FNV1a.hash("\($1.key)/\(local)/".utf8) }.map {
       node, border in

@@ -7,7 +7,7 @@ import SnapshotModel
 /// What one state of the log says about other sites. It needs no key, so any node reads it.
 public struct SiteRecords: Sendable {
   private static let sites: MeshRecords.Kind = .served("Site")
-  /// One record for each CA, so that a join there is a small entry here, and one for the bundle's version.
+  /// A site has one record for its bundle's version and one for each CA, so that a join there is a small entry here.
   private static let authorities: MeshRecords.Kind = .served("SiteAuthority")
   private static let versionName: String = "version"
 
@@ -20,7 +20,7 @@ public struct SiteRecords: Sendable {
 
   public init(_ control: ControlState) { _ = update(control) }
 
-  /// False where nothing has changed.
+  /// Reads the records of a state. Returns whether they have changed.
   package mutating func update(_ control: ControlState) -> Bool {
     let mesh: MeshRecords = control.auxiliary.mesh
     guard mesh[Self.sites] != storedSites || mesh[Self.authorities] != storedAuthorities else { return false }
@@ -39,14 +39,14 @@ public struct SiteRecords: Sendable {
 
   // MARK: Changes
 
-  /// In a namespace that no team can have.
+  /// The key of a record about a site's CAs. It lies in a namespace that no team can have.
   private static func key(_ name: String, of site: DNSLabel) -> RecordKey { authorities.key(namespace: "@\(site)", name: name) }
 
   private static func key(_ authority: SiteAuthority, of site: DNSLabel) -> RecordKey {
     key(hexString(SHA256.hash(authority.bytes)), of: site)
   }
 
-  /// Holds only while the site and its CAs are as they were read.
+  /// Returns an empty change that commits only while the site and its CAs are as they were read.
   private func change(of site: DNSLabel) -> AuxiliaryChange {
     var change: AuxiliaryChange = AuxiliaryChange()
     let (record, version): (RecordKey, RecordKey) = (Self.sites.key(name: site.string), Self.key(Self.versionName, of: site))
@@ -56,7 +56,7 @@ public struct SiteRecords: Sendable {
     return change
   }
 
-  /// Depends on all other sites, too: two must not take one trust domain at the same moment.
+  /// Returns the change that writes a site. It depends on the other sites too, so that two cannot take one trust domain.
   public func writing(_ record: SiteRecord) -> AuxiliaryChange {
     var change: AuxiliaryChange = change(of: record.name)
     for (name, other) in records where other.relation != .guest && record.relation != .guest {
