@@ -4,16 +4,16 @@ import Telemetry
 import Traffic
 import Transport
 
-// The numbers in arguments and results of remote calls that their receivers count with. All others are only compared or shown.
+// This file bounds the numbers in remote calls that their receivers compute with. All others are only compared or shown.
 
 /// Ranges that no working node leaves, and within which sums and changes of unit cannot overflow.
 private enum RemoteValueLimits {
-  /// Since 1970, to beyond the year 9999.
+  /// The range of times since 1970, which reaches beyond the year 9999.
   static let milliseconds = 0...(1 << 48)
   static let microseconds: ClosedRange<UInt64> = 0...(1 << 58)
-  /// In microseconds, over a century; the longest time limit in milliseconds is less, too.
+  /// The range of durations: over a century in microseconds. The longest time limit in milliseconds fits, too.
   static let duration: ClosedRange<UInt64> = 0...(1 << 52)
-  /// Of lines, rules and the like.
+  /// The range of line numbers, rule indexes and the like.
   static let position = 0...Int(Int32.max)
 
   static let requestLimit = 0...Int(UInt32.max)

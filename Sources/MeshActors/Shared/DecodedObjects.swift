@@ -6,7 +6,7 @@ import SnapshotModel
 
 /// Objects of the log decoded once, and again only when they were written anew.
 public struct DecodedObjects: Sendable {
-  /// What is other than in the state that was looked at before.
+  /// The difference from the state that was decoded before.
   public enum Change: Sendable {
     case everything([StoredObject])
     case some(gone: [ObjectKey], put: [StoredObject])
@@ -42,7 +42,7 @@ public struct DecodedObjects: Sendable {
 
   public init() {}
 
-  /// In no order.
+  /// All decoded objects, in no particular order.
   var all: [StoredObject] { decoded.values.map(\.object) }
 
   /// The state's objects in the order of their keys.
@@ -70,7 +70,7 @@ public struct DecodedObjects: Sendable {
     revision == control.revision && hadKey == secrets.isShared && borrowed == secrets.borrowed
   }
 
-  /// Takes a state and says what is new in it; what its history tells of is all that is looked at.
+  /// Decodes a state and returns what is new in it. If its history names the changed objects, only those are read.
   ///
   /// - Parameter other: objects that it has at the same version are not decoded again.
   public mutating func change(to control: ControlState, secrets: SecretSeal, reusing other: DecodedObjects? = nil) -> Change {
@@ -141,8 +141,8 @@ public struct DecodedObjects: Sendable {
 }
 
 extension MeshObject {
-  /// Decodes a record. On a worker node, a Secret stays sealed unless it is borrowed; a changed one has its former values until the
-  /// new ones have come, so that no handshake fails in between.
+  /// Decodes a record. On a worker node, a Secret stays sealed unless it is borrowed; a changed one has its former values until
+  /// the new ones have come, so that no handshake fails in between.
   public init(_ key: RecordKey, _ record: ObjectRecord, openedBy secrets: SecretSeal) throws(CanonicalError) {
     guard let borrowed = secrets.borrowed else {
       self = try .decode(canonical: record.bytes, opening: secrets.open)

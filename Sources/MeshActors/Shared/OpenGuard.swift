@@ -3,7 +3,7 @@ import MeshObjects
 
 /// A stored object that is meant to restrict access and does not.
 public struct OpenGuard: Codable, Sendable, Hashable {
-  /// `EnvoyFilter istio-system/login`
+  /// The object's kind and name, such as `EnvoyFilter istio-system/login`.
   public var object: String
   public var reason: String
 
@@ -14,7 +14,7 @@ public struct OpenGuard: Codable, Sendable, Hashable {
 
   public var text: String { "\(object): \(reason)" }
 
-  /// Among the custom resources of the Kubernetes API, which no snapshot has.
+  /// Returns the open guards among the custom resources of the Kubernetes API, which no snapshot has.
   public static func all(in auxiliary: AuxiliaryStore) -> [OpenGuard] {
     auxiliary.records.inKeyOrder { ForeignGuards.mayGuard(group: $0.group, kind: $0.kind) }.compactMap { key, record in
       ForeignGuards.unenforced(group: key.group, kind: key.kind, json: record.bytes).map { OpenGuard(key, $0.description) }

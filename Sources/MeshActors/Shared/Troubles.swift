@@ -5,7 +5,7 @@ struct Troubles {
     let since = ContinuousClock.now
     var reported: String?
 
-    /// Younger failures are not spoken of: at the start, and while a role moves, they are to be expected.
+    /// Whether the failure is old enough to report. Short ones are to be expected at the start and while a role moves.
     var lasts: Bool { since.duration(to: .now) > .seconds(3) }
   }
 
@@ -15,13 +15,13 @@ struct Troubles {
 
   subscript(name: String) -> String? { all[name]?.text }
 
-  /// Nil when there is no failure, or it has only just begun.
+  /// The failures that have lasted, as one text; nil if there are none.
   var lasting: String? {
     let texts = all.sorted { $0.key < $1.key }.map(\.value).filter(\.lasts).map(\.text)
     return texts.isEmpty ? nil : texts.joined(separator: "; ")
   }
 
-  /// Whether it is time to tell of this failure.
+  /// Records a failure. Returns whether it is time to report it.
   mutating func note(_ name: String, _ text: String) -> Bool {
     var trouble = all[name] ?? Trouble(text: text)
     trouble.text = text

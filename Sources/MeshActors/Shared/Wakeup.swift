@@ -7,14 +7,14 @@ public struct Wakeup: Sendable {
 
   public func signal() { continuation.yield() }
 
-  /// For one task, and only until that is cancelled.
+  /// Waits like `wait()`, but at most for `limit`.
   public func wait(atMost limit: Duration) async {
     let timer: Task<Void, Never> = Task { if (try? await Task.sleep(for: limit)) != nil { signal() } }
     defer { timer.cancel() }
     await wait()
   }
 
-  /// For one task, and only until that is cancelled.
+  /// Waits for a signal. Only one task may wait, and its cancellation ends this wakeup for good.
   public func wait() async {
     var iterator: AsyncStream<Void>.Iterator = stream.makeAsyncIterator()
     await iterator.next()

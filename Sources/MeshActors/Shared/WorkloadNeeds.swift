@@ -17,7 +17,7 @@ public struct WorkloadNeeds: Sendable {
 /// A port that a workload's node opens for it: connections go to a host and port by the mesh's rules, as opaque bytes.
 public struct PortForward: Sendable, Hashable {
   public var port: UInt16
-  /// Lower case; IPv6 without brackets.
+  /// The target's host, in lower case. An IPv6 address has no brackets.
   public var host: String
   public var target: UInt16
 

@@ -8,7 +8,7 @@ extension WorkloadRecord {
     let health: EndpointHealth =
       switch row.health {
       case .starting: .starting
-      // Only what was well when its node was last seen is worth a try when nothing better is left.
+      // Only a workload that was healthy when its node was last seen is worth a try when nothing better is left.
       case .healthy: placed.isReachable ? .healthy : .unreachable
       case .unhealthy: .unhealthy
       case .leaving: .leaving

@@ -2,13 +2,13 @@ import Glibc
 
 /// The users of the host that belong to a workload.
 public struct WorkloadUsers: Sendable, Hashable {
-  /// Of the process that has registered it.
+  /// The user of the process that has registered the workload.
   public var registrar = geteuid()
   /// The registrar has only a grant, and does not administer the node.
   public var isGranted = false
-  /// The application's, and those of `--allow-user`.
+  /// The application's user, and the users named by `--allow-user`.
   public var own: Set<uid_t> = [geteuid()]
-  /// `--any-user`
+  /// Whether `--any-user` admits every user of the host.
   public var admitsAll = false
 
   public init() {}

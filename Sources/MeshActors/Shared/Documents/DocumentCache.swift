@@ -11,16 +11,16 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
   }
 
   enum Action: Equatable, Sendable {
-    /// Ask, and `take` what comes of it.
+    /// Fetch the document, and pass the result to `take`.
     case fetch(Attempt)
-    /// Keep it for the next start; what is kept already is the same, unless it `isNew`.
+    /// Store the document for the next start. Unless it `isNew`, the stored copy is the same already.
     case keep([UInt8], DocumentSource, isNew: Bool)
     case tell(Notice)
-    /// `contents` are others than before.
+    /// Pass on `contents`, which have changed.
     case handOn
   }
 
-  /// One question that is under way.
+  /// One fetch that is under way.
   struct Attempt: Hashable, Sendable {
     let number: UInt64
     let source: DocumentSource
@@ -121,7 +121,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     .bad("the \(kind.name) that was kept of \(source) is not used: \(error)")
   }
 
-  /// Begins what is due, so many attempts at a time, and lets go of what is too old.
+  /// Starts the fetches that are due, a limited number at a time, and drops the documents that are too old.
   mutating func advance(to moment: Moment) -> [Action] {
     var actions: [Action] = []
     for source in entries.keys.sorted() {
@@ -185,7 +185,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
 
   // MARK: Time
 
-  /// How long nothing happens by itself; nil: for ever.
+  /// Returns the time until `advance` has work to do; nil if nothing is scheduled.
   func pause(at moment: Moment) -> Duration? {
     let ages = entries.keys.compactMap { remainingSeconds(of: $0, at: moment) }.map { Duration.seconds($0) }
     let busy: [String?: Int] = underWay
@@ -202,7 +202,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
 
   private var waiting: [DocumentSource: Entry] { entries.filter { $0.value.attempt == nil && conditions[$0.key] != .unused } }
 
-  /// Attempts by namespace. A team's sources have one, so its slow servers hold up nobody else.
+  /// The number of running attempts by namespace. Each team counts apart, so its slow servers hold up nobody else.
   private var underWay: [String?: Int] {
     var counts: [String?: Int] = [:]
     for (source, entry) in entries where entry.attempt != nil { counts[source.namespace, default: 0] += 1 }

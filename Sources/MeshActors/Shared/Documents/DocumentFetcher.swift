@@ -23,8 +23,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
 
   /// - Parameters:
   ///   - files: where documents are kept for the next start.
-  ///   - changed: is told all contents whenever some are others than before; calls may overtake each other, later ones having higher
-  ///     versions.
+  ///   - changed: gets all contents after each change. Calls may overtake each other, but later ones have higher versions.
   init(
     _ kind: DocumentKind<Content>, files: DocumentFiles, seed: UInt64, fetch: @escaping Fetch,
     unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (Notice) -> Void,
@@ -41,8 +40,8 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   var contents: Contents { cache.contents }
   var statuses: [DocumentStatus<Content>] { cache.statuses }
 
-  /// Makes these all the documents that are kept, each with the time that an attempt may take. Returns when what the disk remembers of
-  /// new ones is handed on.
+  /// Replaces the set of wanted documents, each with the time that an attempt may take. Returns when the stored copies of the
+  /// new ones have been handed on.
   func want(_ sources: [DocumentSource: Duration], conditions: [DocumentSource: FetchCondition] = [:]) async {
     guard !isClosed, !hasBegun || sources != cache.wanted || conditions != cache.conditions else { return }
     hasBegun = true
@@ -54,7 +53,6 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
     await carryOut(cache.want(sources, kept: kept, conditions: conditions, at: moment))
   }
 
-  /// Called when a document is known to be outdated.
   func refreshNow(_ source: DocumentSource) async { await carryOut(cache.refreshNow(source, at: moment)) }
 
   /// Returns when each new document has been fetched and handed on, or has failed once. False where there are no contents.
@@ -71,7 +69,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
       try? await Task.sleep(for: FetchLimits.teamSettleTime / 100)
     }
     let contents = cache.contents
-    // The attempt that ended last may still be handing them on.
+    // The contents are handed on here too, since the attempt that ended last may not have finished doing so.
     if !contents.isEmpty { await changed(contents, version) }
     return !contents.isEmpty
   }
@@ -135,7 +133,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
 
   private func wake() async {
     guard !Task.isCancelled else { return }
-    // This very task, which goes on to tell others.
+    // The alarm is this very task. It is cleared so that `setAlarm` does not cancel it while it hands on the contents.
     alarm = nil
     await carryOut(cache.advance(to: moment))
   }

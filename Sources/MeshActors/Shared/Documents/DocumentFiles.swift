@@ -3,8 +3,8 @@ import Glibc
 import Networking
 import Primitives
 
-/// The documents that were fetched last, on the disk: a file for each, as its server wrote it. A node that starts while a server is down
-/// knows what it knew before.
+/// The documents that were fetched last, on the disk: a file for each, as its server wrote it. A node that starts while a
+/// server is down knows what it knew before.
 struct DocumentFiles: Sendable {
   private let directory: String
   private let bytesMax: Int
@@ -31,7 +31,7 @@ struct DocumentFiles: Sendable {
   /// Notes that what is kept was fetched again just now; false where nothing is kept.
   func renew(_ source: DocumentSource) -> Bool { utimes(path(of: source), nil) == 0 }
 
-  /// Removes what is there of others.
+  /// Removes the files of all other sources.
   func keepOnly(_ sources: some Collection<DocumentSource>) {
     guard let listing = opendir(directory) else { return }
     defer { closedir(listing) }
@@ -44,6 +44,6 @@ struct DocumentFiles: Sendable {
 
   private func path(of source: DocumentSource) -> String { "\(directory)/\(name(of: source))" }
 
-  /// A URL may be longer than a file's name.
+  /// Returns the name of a source's file. It is a hash, since a URL may be longer than a file name.
   private func name(of source: DocumentSource) -> String { "\(hexString(SHA256.hash(Array(source.description.utf8)))).json" }
 }

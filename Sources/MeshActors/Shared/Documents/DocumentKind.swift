@@ -1,19 +1,19 @@
 /// The rules that all documents of a kind share.
 struct DocumentKind<Content: Equatable & Sendable>: Sendable {
-  /// As people are told of it: "SPIFFE bundle".
+  /// The name of the kind in messages, such as "SPIFFE bundle".
   let name: String
   /// The effect of a missing document, in words.
   let consequence: String
   let parse: @Sendable ([UInt8]) throws -> Content
   /// Describes a document's content in a few words.
   let summary: @Sendable (Content) -> String
-  /// How often it is asked for that says nothing of it.
+  /// The time between two fetches of a document that gives no hint.
   let interval: Duration
-  /// How often it wants to be asked for.
+  /// Returns the time between two fetches that a document asks for.
   var hint: @Sendable (Content) -> Duration? = { _ in nil }
-  /// Whether what is new about it matters to anybody.
+  /// Whether two contents differ in a way that matters to their users.
   var differs: @Sendable (Content, Content) -> Bool = { $0 != $1 }
-  /// Seconds for which it holds when nobody confirms it any more; nil: for ever.
+  /// The seconds for which a document stays valid after its last successful fetch; nil for no limit.
   var secondsMax: Int64?
 }
 
@@ -25,13 +25,13 @@ enum FetchCondition: Equatable, Sendable {
   case version(Int)
 }
 
-/// Something to tell the node's people, once.
+/// A message that the node's operators get once.
 public enum Notice: Hashable, Sendable {
   case good(String)
   case bad(String)
 }
 
-/// How one document does.
+/// The state of one document and of its fetches.
 public struct DocumentStatus<Content: Sendable>: Sendable {
   public let source: DocumentSource
   /// The content of the last good response; nil before the first.

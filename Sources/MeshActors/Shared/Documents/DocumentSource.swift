@@ -6,9 +6,9 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
   public let name: String
   /// The URL that is requested first.
   package let url: HTTPURL
-  /// There is another document at `url`, which says where this one is.
+  /// Whether `url` leads to a discovery document, which says where this document is.
   let isDiscovered: Bool
-  /// Set where the same name means another document in each namespace.
+  /// The namespace of the source, if the same name means another document in each namespace.
   var namespace: String?
 
   public init(at url: HTTPURL) {
@@ -33,8 +33,7 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
     isDiscovered = true
   }
 
-  /// Where a provider's keys are, by what it says of itself (section 4.3). One that proves its name sends nobody to a server that does
-  /// not.
+  /// Reads where a provider's keys are from its discovery document (section 4.3). An HTTPS provider must name an HTTPS URL.
   func discovered(in document: [UInt8]) throws(NameError) -> HTTPURL {
     let provider: JSONValue
     do throws(JSONError) {
@@ -47,7 +46,7 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
     return try HTTPURL(parsing: location, onlySecure: url.isSecure)
   }
 
-  /// A slash at the end is written or forgotten by people.
+  /// Compares two issuers without regard to a final slash, which people often add or forget.
   private static func isSame(_ a: String, _ b: String) -> Bool {
     (a.hasSuffix("/") ? a : a + "/") == (b.hasSuffix("/") ? b : b + "/")
   }

@@ -2,7 +2,7 @@ import Primitives
 
 /// Bounds of what a node asks of servers outside the mesh, each with its unit and reason.
 public enum FetchLimits {
-  /// Redirects of one question (SPIFFE Federation 5.2.1.4); a bundle behind a content network takes one.
+  /// The most redirects of one fetch (SPIFFE Federation 5.2.1.4). A bundle behind a content network takes one.
   static let bundleRedirectsMax = 3
   /// Bytes of one SPIFFE bundle: 128 authorities of RSA 4096 with their keys have about 500 KiB.
   static let bundleBytesMax = 1 << 20
@@ -12,25 +12,25 @@ public enum FetchLimits {
   static let bundleDepthMax = 16
   static let bundleValuesMax = 32_768
 
-  /// How often a bundle is asked for that says nothing of it (SPIFFE Federation 4.1).
+  /// The time between two fetches of a bundle without a refresh hint (SPIFFE Federation 4.1).
   static let bundleInterval: Duration = .seconds(300)
 
   /// Limits of a provider's discovery document: these have 2 to 10 KiB, in two levels.
   static let discovery = JSONValue.Limits(bytes: 128 * 1024, depth: 16, values: 8_192)
-  /// How often a key set is asked for (Istio, `PILOT_JWT_PUB_KEY_REFRESH_INTERVAL`), and how long one attempt may take that nothing is
-  /// said of (`timeout`).
+  /// The time between two fetches of a key set (Istio, `PILOT_JWT_PUB_KEY_REFRESH_INTERVAL`), and the time for one attempt if
+  /// the rule sets no `timeout`.
   static let keySetInterval: Duration = .seconds(1_200)
   static let keySetTime: Duration = .seconds(5)
-  /// Seconds after which a key set is trusted no longer whose provider does not answer any more.
+  /// The seconds for which a key set stays trusted after its provider's last answer.
   static let keySetSecondsMax: Int64 = 7 * 86_400
 
-  /// How often a document is asked for at most and at least: a hint of a year must not keep a withdrawn authority trusted for so long.
+  /// The bounds of the time between two fetches. A hint of a year must not keep a withdrawn authority trusted for so long.
   static let intervals: ClosedRange<Duration> = .seconds(60) ... .seconds(3600)
   /// The delay before a failed fetch is repeated.
   static let backoff = Backoff(from: .seconds(1), upTo: .seconds(60))
-  /// Between two questions when somebody, who may be anybody, shows that there is a newer one.
+  /// The least time between two fetches of a document that seems outdated, since anybody can make it seem so.
   static let forcedRefreshInterval: Duration = .seconds(60)
-  /// Documents of a kind that are asked for at a time, and as many for each namespace that has its own; others wait their turn.
+  /// The most concurrent fetches of one kind of document. Each namespace with sources of its own gets as many.
   static let attemptsMax = 8
   /// How long `apply --wait` waits for the new key sets of teams: it cannot tell whose change has brought them.
   static let teamSettleTime: Duration = .seconds(2)

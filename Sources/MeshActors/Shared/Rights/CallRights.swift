@@ -8,7 +8,7 @@ import Transport
 public enum CallRights {
   struct Rule {
     let callers: Set<PeerClass>
-    /// Completes "may not …".
+    /// The words that complete "may not …" in a refusal.
     let act: String
     init(_ callers: Set<PeerClass>, _ act: String) { (self.callers, self.act) = (callers, act) }
   }
@@ -17,7 +17,7 @@ public enum CallRights {
   private static let admittedControl: Set<PeerClass> = [.control]
   private static let control: Set<PeerClass> = [.control, .joiningControl]
   private static let members: Set<PeerClass> = [.control, .joiningControl, .worker]
-  /// `CommandRights` judges the command.
+  /// Any peer may call `propose`, since `CommandRights` judges the command itself.
   private static let anyPeer = Set(PeerClass.allCases)
 
   static let table: [String: Rule] = [
@@ -64,7 +64,7 @@ public enum CallRights {
     "JoinSecretActor.sealAnew()": Rule(control, "seal the Secrets anew"),
   ]
 
-  /// Nil where the call is allowed.
+  /// Returns the reason why the node may not make the call, or nil if it may.
   static func denial(of call: String, by node: NodeName, _ peer: PeerClass) -> DeniedAct? {
     guard let rule = table[call] else {
       return DeniedAct(.node(node), mayNot: "call \(call)", needs: "a right that no node has")

@@ -5,7 +5,7 @@ import Primitives
 import Transport
 
 extension ClusterRuntime {
-  /// The workload of a row that a node shows. Throws unless the node has signed the row, still has it, and may have its identity.
+  /// Returns the workload of a node's row. Throws unless the node has signed the row, still has it, and may host it.
   nonisolated func grantedWorkload(_ row: [UInt8], of node: NodeName) async throws(MeshError) -> WorkloadRow {
     guard let workload = await verifiedWorkload(row, of: node)
     else {
@@ -21,7 +21,7 @@ extension ClusterRuntime {
     return workload
   }
 
-  /// - Parameter node: nil for this one.
+  /// Throws unless the node may host the account. A nil node means this one.
   nonisolated func checkGrant(of node: NodeName? = nil, namespace: DNSLabel, account: DNSLabel) throws(MeshError) {
     if let denial = view.control.rights.denial(toHost: namespace, account: account, on: node ?? local.name) {
       throw node == nil ? localRefusal(denial) : refusal(denial)
