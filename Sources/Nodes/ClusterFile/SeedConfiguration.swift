@@ -37,12 +37,9 @@ public enum SeedConfiguration {
     var info = stat()
     guard stat(path, &info) == 0 else { throw FileError("\(path): \(String(cString: strerror(errno)))") }
     guard info.st_mode & S_IFMT == S_IFDIR else { return [path] }
-    guard let directory = opendir(path) else { throw FileError("\(path): \(String(cString: strerror(errno)))") }
-    defer { closedir(directory) }
+    guard access(path, R_OK) == 0 else { throw FileError("\(path): \(String(cString: strerror(errno)))") }
     var names: [String] = []
-    while let entry = readdir(directory) {
-      let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-      if name.hasPrefix(".") { continue }
+    for name in fileNames(in: path) {
       let inside = "\(path)/\(name)"
       if depth > 0, stat(inside, &info) == 0, info.st_mode & S_IFMT == S_IFDIR {
         names += try files(at: inside, depth: depth - 1)

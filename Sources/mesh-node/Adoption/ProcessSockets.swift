@@ -22,9 +22,9 @@ struct ProcessSockets {
       Dictionary(tables(transport, of: "self").map { ($0.inode, $0) }) { first, _ in first }
     }
     let (tcp, udp) = (byInode("tcp"), byInode("udp"))
-    return names(in: "/proc").compactMap { name in
+    return fileNames(in: "/proc").compactMap { name in
       guard let pid = pid_t(name), pid != getpid() else { return nil }
-      let inodes = Set(names(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") })
+      let inodes = Set(fileNames(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") })
       guard inodes.contains(where: { tcp[$0] != nil || udp[$0] != nil }) else { return nil }
       let group = HostFile.lines("/proc/\(pid)/cgroup")?.first { $0.hasPrefix("0::") }?.dropFirst(3) ?? ""
       return ProcessSockets(
@@ -38,13 +38,13 @@ struct ProcessSockets {
     var (processes, index) = ([root], 0)
     while index < min(processes.count, descendantsMax) {
       let tasks = "/proc/\(processes[index])/task"
-      let children = names(in: tasks).filter { pid_t($0) != nil }.compactMap { HostFile.text("\(tasks)/\($0)/children") }
+      let children = fileNames(in: tasks).filter { pid_t($0) != nil }.compactMap { HostFile.text("\(tasks)/\($0)/children") }
       processes += children.flatMap { $0.split(whereSeparator: \.isWhitespace) }.compactMap { pid_t($0) }
       index += 1
     }
     let inodes = Set(
       processes.prefix(descendantsMax).flatMap { pid in
-        names(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") }
+        fileNames(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") }
       })
     guard !inodes.isEmpty else { return [] }
     return Set(tables("tcp", of: "\(root)").filter { $0.state == .listening && inodes.contains($0.inode) }.map(\.local))
@@ -64,16 +64,5 @@ struct ProcessSockets {
     let count = readlink(path, &target, target.count)
     let text = String(decoding: target.prefix(max(0, count)).map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     return text.hasPrefix("\(kind):[") ? UInt64(text.dropFirst(kind.count + 2).dropLast()) : nil
-  }
-
-  private static func names(in path: String) -> [String] {
-    guard let directory = opendir(path) else { return [] }
-    defer { closedir(directory) }
-    var names: [String] = []
-    while let entry = readdir(directory) {
-      let start = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
-      names.append(String(cString: start.assumingMemoryBound(to: CChar.self)))
-    }
-    return names
   }
 }

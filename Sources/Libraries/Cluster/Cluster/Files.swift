@@ -137,7 +137,7 @@ public func fileNames(in directory: String) -> [String] {
   defer { closedir(listing) }
   var names: [String] = []
   while let entry = readdir(listing) {
-    let name: String = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+    let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
     if !name.hasPrefix(".") { names.append(name) }
   }
   return names.sorted()

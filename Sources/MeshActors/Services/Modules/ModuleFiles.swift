@@ -52,11 +52,8 @@ struct ModuleFiles: Sendable {
 
   /// Removes the files that have been unused for long. A file's modification time records its last use.
   func removeUnused(keeping keys: [String]) {
-    guard let listing = opendir(directory) else { return }
-    defer { closedir(listing) }
     let used = Set(keys + keys.compactMap { try? digest(of: $0) })
-    while let entry = readdir(listing) {
-      let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+    for name in fileNames(in: directory) {
       let path = "\(directory)/\(name)"
       var status = stat()
       if used.contains(String(name.prefix(Self.digestLength))) {

@@ -33,13 +33,8 @@ struct DocumentFiles: Sendable {
 
   /// Removes the files of all other sources.
   func keepOnly(_ sources: some Collection<DocumentSource>) {
-    guard let listing = opendir(directory) else { return }
-    defer { closedir(listing) }
     let wanted = Set(sources.map(name))
-    while let entry = readdir(listing) {
-      let name = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-      if name != ".", name != "..", !wanted.contains(name) { unlink("\(directory)/\(name)") }
-    }
+    for name in fileNames(in: directory) where !wanted.contains(name) { unlink("\(directory)/\(name)") }
   }
 
   private func path(of source: DocumentSource) -> String { "\(directory)/\(name(of: source))" }

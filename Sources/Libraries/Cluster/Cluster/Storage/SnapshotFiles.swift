@@ -21,10 +21,7 @@ struct SnapshotFiles: Sendable {
 
   /// Removes files by the index of their snapshots, half-written ones too.
   func remove(where isObsolete: (LogIndex) -> Bool) {
-    guard let folder = opendir(directory) else { return }
-    defer { closedir(folder) }
-    while let entry = readdir(folder), let start = entry.pointer(to: \.d_name) {
-      let name = String(cString: UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self))
+    for name in fileNames(in: directory) {
       guard name.hasPrefix(Self.prefix),
         let number = parseDecimal(name.utf8.dropFirst(Self.prefix.utf8.count).prefix(while: ASCII.isDigit))
       else { continue }

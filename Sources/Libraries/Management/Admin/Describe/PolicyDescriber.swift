@@ -23,17 +23,20 @@ struct PolicyDescriber {
     let title = "AuthorizationPolicy \(namespace)/\(name)"
     guard PolicyRules.isDryRun(object.meta) else { return DescriptionInfo(sections: [DescriptionInfo.Section(title, lines)]) }
     lines.append("dry run: it is asked, and decides nothing")
-    let counts = await DryRunFanOut(cluster: node.cluster, system: node.system)
-      .counts(of: namespace, name, action: policy.action == .deny ? "deny" : "allow", within: .seconds(5))
+    let action = policy.action == .deny ? "deny" : "allow"
+    let outcome = await ProxyFanOut(cluster: node.cluster, system: node.system).ask(within: .seconds(5)) { proxy in
+      try await proxy.dryRunCounts().first { $0.namespace == namespace && $0.name == name && $0.action == action }
+        ?? DryRunCount(namespace: namespace, name: name, action: action)
+    }
     return DescriptionInfo(sections: [
-      DescriptionInfo.Section(title, lines), DescriptionInfo.Section("Calls", Self.words(for: counts)),
+      DescriptionInfo.Section(title, lines), DescriptionInfo.Section("Calls", Self.words(for: outcome)),
     ])
   }
 
-  private static func words(for counts: [NodeName: DryRunCount?]) -> [String] {
-    let known = counts.values.compactMap { $0 }
-    let nodes = counts.sorted { $0.key < $1.key }.map { node, count in
-      "\(node): " + (count.map { "denied \($0.denied), allowed \($0.allowed)" } ?? "did not answer")
+  private static func words(for outcome: ProxyFanOut.Outcome<DryRunCount>) -> [String] {
+    let known = outcome.answers.values
+    let nodes = (Array(outcome.answers.keys) + outcome.missing.keys).sorted().map { node in
+      "\(node): " + (outcome.answers[node].map { "denied \($0.denied), allowed \($0.allowed)" } ?? "did not answer")
     }
     return ["it would have denied \(known.reduce(0) { $0 + $1.denied }) and allowed \(known.reduce(0) { $0 + $1.allowed })"]
       + nodes

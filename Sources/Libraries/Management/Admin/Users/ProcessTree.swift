@@ -1,3 +1,4 @@
+import Cluster
 import Glibc
 import MeshActors
 
@@ -27,13 +28,6 @@ enum ProcessTree {
   }
 
   private static func processes() -> [pid_t] {
-    guard let directory = opendir("/proc") else { return [] }
-    defer { closedir(directory) }
-    var found: [pid_t] = []
-    while let entry = readdir(directory) {
-      let name = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-      if let id = pid_t(name) { found.append(id) }
-    }
-    return found
+    fileNames(in: "/proc").compactMap { pid_t($0) }.sorted()
   }
 }
