@@ -3,14 +3,14 @@
 usage: make xds-schema
 
 It takes the messages that the target names as `V3.Name`, those of their fields and enumeration values whose names the target has
-after a dot, and the types of those fields.
+after a dot, and the types of those fields. Only the named messages can be packed, so only they get a type name.
 """
 
 import importlib
 import pathlib
 import re
 
-from google.protobuf import descriptor_pool
+from google.protobuf import descriptor_pool, empty_pb2
 from google.protobuf.descriptor import FieldDescriptor
 
 TARGET = pathlib.Path(__file__).parents[2] / "Sources/Libraries/Management/EnvoyAPI"
@@ -100,7 +100,16 @@ class Schema:
             self.pending.append(kind)
         return f"V3.Schemas.{self.names[kind]}"
 
+    def used_fields(self, message):
+        return [field for field in message.fields if camel_case(field.name) in self.words]
+
+    def is_opaque(self, message):
+        """The target uses neither the name nor a field of the message, so it can only send an empty one."""
+        return message.name != "Duration" and message not in self.names and not self.used_fields(message)
+
     def value_type(self, field):
+        if field.message_type and self.is_opaque(field.message_type):
+            return f"Message<{self.name(empty_pb2.Empty.DESCRIPTOR)}>"
         if field.message_type:
             return "Duration" if field.message_type.name == "Duration" else f"Message<{self.name(field.message_type)}>"
         return self.name(field.enum_type) if field.enum_type else SCALARS[field.type]
@@ -122,9 +131,12 @@ class Schema:
             lines += [f"static var {camel_case(value.name)}: Self {{ Self(number: {value.number}) }}"
                       for value in kind.values if camel_case(value.name) in self.words]
         else:
-            protocol = "ExtensionSchema" if {"name", "typed_config"} <= set(kind.fields_by_name) else "MessageSchema"
-            lines = [f'static let typeName = "{kind.full_name}"']
-            lines += [self.field(field) for field in kind.fields if camel_case(field.name) in self.words]
+            protocols = ["ExtensionSchema"] if {"name", "typed_config"} <= set(kind.fields_by_name) else []
+            lines = [self.field(field) for field in self.used_fields(kind)]
+            if self.names[kind] in self.aliases:
+                protocols.append("NamedSchema")
+                lines.insert(0, f'static let typeName = "{kind.full_name}"')
+            protocol = ", ".join(protocols) or "MessageSchema"
         return f"  struct {self.names[kind]}: {protocol} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
 
 

@@ -15,7 +15,7 @@ public struct WorkloadCredentials: Codable, Sendable, Hashable {
 
   init(_ identity: WorkloadIdentity, authorities: [Certificate]) {
     chain = identity.chain.flatMap(\.pem).decoded
-    self.authorities = authorities.reduce(into: [UInt8]()) { $0 += $1.pem }.decoded
+    self.authorities = authorities.flatMap(\.pem).decoded
     let der = identity.key.pkcs8
     let lines = stride(from: 0, to: der.count, by: Self.bytesPerLine).map { start -> String in
       Base64.encode(Array(der[start...].prefix(Self.bytesPerLine)))

@@ -45,7 +45,7 @@ final class Resource: Sendable {
 
   private static let versionBytes = 12
 
-  init<Schema>(_ name: String, _ message: Message<Schema>, onRejection: Rejection = .keepOlder) {
+  init<Schema: NamedSchema>(_ name: String, _ message: Message<Schema>, onRejection: Rejection = .keepOlder) {
     let body = message.packed
     (self.name, self.body, self.onRejection) = (name, body, onRejection)
     version = hexString(Array(SHA256.hash(body.value).prefix(Self.versionBytes)))

@@ -2,9 +2,12 @@ import Protobuf
 
 /// The fields of a protobuf message type, as properties.
 protocol MessageSchema: Sendable {
+  init()
+}
+
+protocol NamedSchema: MessageSchema {
   /// With its package.
   static var typeName: String { get }
-  init()
 }
 
 /// The number of a field, and the Swift type of its value.
@@ -53,7 +56,9 @@ struct Message<Schema: MessageSchema>: SingularValue, Sendable {
     wireFields.write(to: &writer)
     return writer.bytes
   }
+}
 
+extension Message where Schema: NamedSchema {
   static var url: String { "type.googleapis.com/\(Schema.typeName)" }
 
   /// As a `google.protobuf.Any`.

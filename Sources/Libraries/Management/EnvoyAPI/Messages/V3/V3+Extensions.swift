@@ -2,10 +2,9 @@
 
 extension V3.Schemas {
   struct CertificateProviderPluginInstance: MessageSchema {
-    static let typeName = "envoy.extensions.transport_sockets.tls.v3.CertificateProviderPluginInstance"
     var instanceName: Field<String> { 1 }
   }
-  struct CertificateValidationContext: MessageSchema {
+  struct CertificateValidationContext: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext"
     var trustedCa: Field<Message<DataSource>> { 1 }
     var caCertificateProviderInstance: Field<Message<CertificateProviderPluginInstance>> { 13 }
@@ -21,12 +20,11 @@ extension V3.Schemas {
     static var acceptUntrusted: Self { Self(number: 1) }
   }
   struct CommonGrpcAccessLogConfig: MessageSchema {
-    static let typeName = "envoy.extensions.access_loggers.grpc.v3.CommonGrpcAccessLogConfig"
     var logName: Field<String> { 1 }
     var grpcService: Field<Message<GrpcService>> { 2 }
     var customTags: Field<[Message<CustomTag>]> { 8 }
   }
-  struct CommonTlsContext: MessageSchema {
+  struct CommonTlsContext: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.CommonTlsContext"
     var tlsParams: Field<Message<TlsParameters>> { 1 }
     var tlsCertificates: Field<[Message<TlsCertificate>]> { 2 }
@@ -38,28 +36,26 @@ extension V3.Schemas {
     var alpnProtocols: Field<[String]> { 4 }
   }
   struct CommonTlsContextCombinedCertificateValidationContext: MessageSchema {
-    static let typeName = "envoy.extensions.transport_sockets.tls.v3.CommonTlsContext.CombinedCertificateValidationContext"
     var defaultValidationContext: Field<Message<CertificateValidationContext>> { 1 }
     var validationContextSdsSecretConfig: Field<Message<SdsSecretConfig>> { 2 }
   }
-  struct DownstreamConnectionsConfig: MessageSchema {
+  struct DownstreamConnectionsConfig: NamedSchema {
     static let typeName = "envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig"
     var maxActiveDownstreamConnections: Field<Int> { 1 }
   }
-  struct DownstreamTlsContext: MessageSchema {
+  struct DownstreamTlsContext: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext"
     var commonTlsContext: Field<Message<CommonTlsContext>> { 1 }
     var requireClientCertificate: Field<Bool?> { .init(wrapped: 2) }
   }
-  struct Echo: MessageSchema {
+  struct Echo: NamedSchema {
     static let typeName = "envoy.extensions.filters.network.echo.v3.Echo"
   }
   struct FaultDelay: MessageSchema {
-    static let typeName = "envoy.extensions.filters.common.fault.v3.FaultDelay"
     var fixedDelay: Field<Duration?> { 3 }
     var percentage: Field<Message<FractionalPercent>> { 4 }
   }
-  struct HttpConnectionManager: MessageSchema {
+  struct HttpConnectionManager: NamedSchema {
     static let typeName = "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
     var statPrefix: Field<String> { 2 }
     var rds: Field<Message<Rds>> { 3 }
@@ -104,113 +100,105 @@ extension V3.Schemas {
     static var passThrough: Self { Self(number: 2) }
   }
   struct HttpConnectionManagerSetCurrentClientCertDetails: MessageSchema {
-    static let typeName =
-      "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.SetCurrentClientCertDetails"
     var subject: Field<Bool?> { .init(wrapped: 1) }
     var cert: Field<Bool> { 3 }
     var chain: Field<Bool> { 6 }
     var dns: Field<Bool> { 4 }
     var uri: Field<Bool> { 5 }
   }
-  struct HttpFilter: ExtensionSchema {
+  struct HttpFilter: ExtensionSchema, NamedSchema {
     static let typeName = "envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter"
     var name: Field<String> { 1 }
     var typedConfig: Field<Message<AnyMessage>> { 4 }
     var disabled: Field<Bool> { 7 }
   }
-  struct HttpGrpcAccessLogConfig: MessageSchema {
+  struct HttpGrpcAccessLogConfig: NamedSchema {
     static let typeName = "envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig"
     var commonConfig: Field<Message<CommonGrpcAccessLogConfig>> { 1 }
   }
-  struct HttpProtocolOptions: MessageSchema {
+  struct HttpProtocolOptions: NamedSchema {
     static let typeName = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
     var commonHttpProtocolOptions: Field<Message<CoreHttpProtocolOptions>> { 1 }
     var explicitHttpConfig: Field<Message<HttpProtocolOptionsExplicitHttpConfig>> { 3 }
     var useDownstreamProtocolConfig: Field<Message<HttpProtocolOptionsUseDownstreamHttpConfig>> { 4 }
     var httpFilters: Field<[Message<HttpFilter>]> { 6 }
-    var outlierDetection: Field<Message<HttpProtocolOptionsOutlierDetection>> { 8 }
+    var outlierDetection: Field<Message<Empty>> { 8 }
     var requestMirrorPolicies: Field<[Message<RequestMirrorPolicy>]> { 9 }
     var hashPolicy: Field<[Message<HashPolicy>]> { 10 }
     var retryPolicy: Field<Message<RetryPolicy>> { 11 }
   }
   struct HttpProtocolOptionsExplicitHttpConfig: MessageSchema {
-    static let typeName = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions.ExplicitHttpConfig"
     var httpProtocolOptions: Field<Message<Http1ProtocolOptions>> { 1 }
     var http2ProtocolOptions: Field<Message<Http2ProtocolOptions>> { 2 }
-  }
-  struct HttpProtocolOptionsOutlierDetection: MessageSchema {
-    static let typeName = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions.OutlierDetection"
   }
   struct HttpProtocolOptionsUseDownstreamHttpConfig: MessageSchema {
-    static let typeName = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions.UseDownstreamHttpConfig"
     var httpProtocolOptions: Field<Message<Http1ProtocolOptions>> { 1 }
     var http2ProtocolOptions: Field<Message<Http2ProtocolOptions>> { 2 }
   }
-  struct InternalListener: MessageSchema {
+  struct InternalListener: NamedSchema {
     static let typeName = "envoy.extensions.bootstrap.internal_listener.v3.InternalListener"
   }
-  struct InternalUpstreamTransport: MessageSchema {
+  struct InternalUpstreamTransport: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport"
     var passthroughMetadata: Field<[Message<MetadataValueSource>]> { 1 }
     var transportSocket: Field<Message<TransportSocket>> { 3 }
   }
-  struct MetadataValueSource: MessageSchema {
+  struct LocalRateLimitDescriptor: MessageSchema {
+    var tokenBucket: Field<Message<TokenBucket>> { 2 }
+  }
+  struct MetadataValueSource: NamedSchema {
     static let typeName =
       "envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport.MetadataValueSource"
     var kind: Field<Message<MetadataKind>> { 1 }
     var name: Field<String> { 2 }
   }
-  struct NetworkRBACFilter: MessageSchema {
+  struct NetworkRBACFilter: NamedSchema {
     static let typeName = "envoy.extensions.filters.network.rbac.v3.RBAC"
     var rules: Field<Message<RBAC>> { 1 }
-    var matcher: Field<Message<Matcher>> { 6 }
+    var matcher: Field<Message<Empty>> { 6 }
     var shadowRules: Field<Message<RBAC>> { 2 }
     var shadowRulesStatPrefix: Field<String> { 5 }
     var statPrefix: Field<String> { 3 }
   }
-  struct OriginalDst: MessageSchema {
+  struct OriginalDst: NamedSchema {
     static let typeName = "envoy.extensions.filters.listener.original_dst.v3.OriginalDst"
   }
-  struct PreviousHostsPredicate: MessageSchema {
+  struct PreviousHostsPredicate: NamedSchema {
     static let typeName = "envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate"
   }
-  struct ProxyProtocol: MessageSchema {
+  struct ProxyProtocol: NamedSchema {
     static let typeName = "envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol"
-    var rules: Field<[Message<ProxyProtocolRule>]> { 1 }
+    var rules: Field<[Message<Empty>]> { 1 }
     var statPrefix: Field<String> { 5 }
   }
-  struct ProxyProtocolRule: MessageSchema {
-    static let typeName = "envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol.Rule"
-  }
-  struct ProxyProtocolUpstreamTransport: MessageSchema {
+  struct ProxyProtocolUpstreamTransport: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.proxy_protocol.v3.ProxyProtocolUpstreamTransport"
     var config: Field<Message<ProxyProtocolConfig>> { 1 }
     var transportSocket: Field<Message<TransportSocket>> { 2 }
   }
-  struct RawBuffer: MessageSchema {
+  struct RawBuffer: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer"
   }
   struct Rds: MessageSchema {
-    static let typeName = "envoy.extensions.filters.network.http_connection_manager.v3.Rds"
     var configSource: Field<Message<ConfigSource>> { 1 }
     var routeConfigName: Field<String> { 2 }
   }
-  struct SdsSecretConfig: MessageSchema {
+  struct SdsSecretConfig: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.SdsSecretConfig"
     var name: Field<String> { 1 }
     var sdsConfig: Field<Message<ConfigSource>> { 2 }
   }
-  struct Secret: MessageSchema {
+  struct Secret: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.Secret"
     var name: Field<String> { 1 }
     var tlsCertificate: Field<Message<TlsCertificate>> { 2 }
     var validationContext: Field<Message<CertificateValidationContext>> { 4 }
   }
-  struct StdoutAccessLog: MessageSchema {
+  struct StdoutAccessLog: NamedSchema {
     static let typeName = "envoy.extensions.access_loggers.stream.v3.StdoutAccessLog"
     var logFormat: Field<Message<SubstitutionFormatString>> { 1 }
   }
-  struct SubjectAltNameMatcher: MessageSchema {
+  struct SubjectAltNameMatcher: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.SubjectAltNameMatcher"
     var sanType: Field<SubjectAltNameMatcherSanType> { 1 }
     var matcher: Field<Message<StringMatcher>> { 2 }
@@ -221,12 +209,12 @@ extension V3.Schemas {
     static var uri: Self { Self(number: 3) }
     static var ipAddress: Self { Self(number: 4) }
   }
-  struct TcpClusterWeight: MessageSchema {
+  struct TcpClusterWeight: NamedSchema {
     static let typeName = "envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy.WeightedCluster.ClusterWeight"
     var name: Field<String> { 1 }
     var weight: Field<Int> { 2 }
   }
-  struct TcpProxy: MessageSchema {
+  struct TcpProxy: NamedSchema {
     static let typeName = "envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy"
     var statPrefix: Field<String> { 1 }
     var cluster: Field<String> { 2 }
@@ -236,19 +224,17 @@ extension V3.Schemas {
     var hashPolicy: Field<[Message<TypeHashPolicy>]> { 11 }
   }
   struct TcpProxyWeightedCluster: MessageSchema {
-    static let typeName = "envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy.WeightedCluster"
     var clusters: Field<[Message<TcpClusterWeight>]> { 1 }
   }
-  struct TlsCertificate: MessageSchema {
+  struct TlsCertificate: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.TlsCertificate"
     var certificateChain: Field<Message<DataSource>> { 1 }
     var privateKey: Field<Message<DataSource>> { 2 }
   }
-  struct TlsInspector: MessageSchema {
+  struct TlsInspector: NamedSchema {
     static let typeName = "envoy.extensions.filters.listener.tls_inspector.v3.TlsInspector"
   }
   struct TlsParameters: MessageSchema {
-    static let typeName = "envoy.extensions.transport_sockets.tls.v3.TlsParameters"
     var tlsMinimumProtocolVersion: Field<TlsParametersTlsProtocol> { 1 }
     var tlsMaximumProtocolVersion: Field<TlsParametersTlsProtocol> { 2 }
     var cipherSuites: Field<[String]> { 3 }
@@ -259,7 +245,7 @@ extension V3.Schemas {
     static var tlsv12: Self { Self(number: 3) }
     static var tlsv13: Self { Self(number: 4) }
   }
-  struct Tracing: MessageSchema {
+  struct Tracing: NamedSchema {
     static let typeName = "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing"
     var randomSampling: Field<Message<Percent>> { 4 }
     var maxPathTagLength: Field<Int?> { .init(wrapped: 7) }
@@ -268,12 +254,12 @@ extension V3.Schemas {
     var spawnUpstreamSpan: Field<Bool?> { .init(wrapped: 10) }
     var operation: Field<String> { 11 }
   }
-  struct UpgradeConfig: MessageSchema {
+  struct UpgradeConfig: NamedSchema {
     static let typeName = "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.UpgradeConfig"
     var upgradeType: Field<String> { 1 }
     var filters: Field<[Message<HttpFilter>]> { 2 }
   }
-  struct UpstreamTlsContext: MessageSchema {
+  struct UpstreamTlsContext: NamedSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext"
     var commonTlsContext: Field<Message<CommonTlsContext>> { 1 }
     var sni: Field<String> { 2 }
