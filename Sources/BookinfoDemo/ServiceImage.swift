@@ -1,4 +1,3 @@
-import COpenSSL
 import Primitives
 
 /// What a container image of Bookinfo is: a service with the environment its version sets.
@@ -46,11 +45,7 @@ struct ServiceImage: Sendable {
         environment["DB_TYPE"] == "mysql"
         ? try MySQLRatings(environment: environment) : try MongoRatings(environment: environment)
     }
-    var seed = [UInt8](repeating: 0, count: 8)
-    RAND_bytes(&seed, Int32(seed.count))
-    return Ratings(version: version, database: database, seed: seed.reduce(0) { $0 << 8 | UInt64($1) }) {
-      Instant.now() - start
-    }
+    return Ratings(version: version, database: database, seed: .random(in: .min ... .max)) { Instant.now() - start }
   }
 }
 

@@ -20,11 +20,6 @@ struct CallTimeouts: Hashable, Sendable {
   static func both(_ duration: Duration) -> CallTimeouts { CallTimeouts(connect: duration, read: duration) }
 }
 
-struct BackendAnswer: Sendable {
-  var status: Int
-  var body: [UInt8]
-}
-
 /// Why a call brought no answer.
 enum CallError: Error, Hashable, Sendable, CustomStringConvertible {
   case unresolved(host: String)
@@ -50,5 +45,5 @@ enum CallError: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// Where calls to other services go: the network, or a test's table.
 protocol Backend: Sendable {
-  func get(_ call: BackendCall) throws(CallError) -> BackendAnswer
+  func get(_ call: BackendCall) throws(CallError) -> HTTPResponse
 }

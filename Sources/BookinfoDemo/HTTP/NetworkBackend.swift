@@ -7,14 +7,12 @@ import Primitives
 struct NetworkBackend: Backend {
   let proxies: Proxies
 
-  func get(_ call: BackendCall) throws(CallError) -> BackendAnswer {
+  func get(_ call: BackendCall) throws(CallError) -> HTTPResponse {
     let connected = Instant.now() + call.timeouts.connect
     let stream = try connect(call, until: connected)
     let answered = Instant.now() + call.timeouts.read
     do {
       try stream.write(try request(for: call), until: answered)
-    } catch let error as CallError {
-      throw error
     } catch {
       throw CallError(error, while: "sending the request")
     }
@@ -24,14 +22,11 @@ struct NetworkBackend: Backend {
   // MARK: Connecting
 
   private func connect(_ call: BackendCall, until deadline: Instant) throws(CallError) -> any ByteStream {
-    guard let proxy = proxies.proxy(host: call.host, isEncrypted: call.isEncrypted) else {
-      let stream = try TCPStream.connect(host: call.host, port: call.port, until: deadline)
-      return call.isEncrypted ? try TLSStream(over: stream, host: call.host, until: deadline) : stream
-    }
-    guard call.isEncrypted else { return try TCPStream.connect(host: proxy.host, port: proxy.port, until: deadline) }
+    let proxy = proxies.proxy(host: call.host, isEncrypted: call.isEncrypted)
+    if let proxy, !call.isEncrypted { return try TCPStream.connect(host: proxy.host, port: proxy.port, until: deadline) }
     // Nothing can have come early: in TLS the client speaks first.
-    let tunnel = try TCPStream.connect(host: call.host, port: call.port, through: proxy, until: deadline)
-    return try TLSStream(over: tunnel.stream, host: call.host, until: deadline)
+    let stream = try TCPStream.connect(host: call.host, port: call.port, through: proxy, until: deadline).stream
+    return call.isEncrypted ? try TLSStream(over: stream, host: call.host, until: deadline) : stream
   }
 
   // MARK: Asking
@@ -52,15 +47,13 @@ struct NetworkBackend: Backend {
     return bytes
   }
 
-  private func answer(from stream: any ByteStream, until deadline: Instant) throws(CallError) -> BackendAnswer {
+  private func answer(from stream: any ByteStream, until deadline: Instant) throws(CallError) -> HTTPResponse {
     var reader = ResponseReader(answering: .get, bodyBytesMax: Limits.bodyBytes)
     do {
       while true {
         let bytes = try stream.read(until: deadline)
         reader.receive(bytes)
-        if let response = try bytes.isEmpty ? reader.finish() : reader.next() {
-          return BackendAnswer(status: response.status, body: response.body)
-        }
+        if let response = try bytes.isEmpty ? reader.finish() : reader.next() { return response }
         guard !bytes.isEmpty else { throw StreamError.broken("the connection ended before an answer") }
       }
     } catch {

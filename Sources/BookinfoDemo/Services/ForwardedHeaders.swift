@@ -30,6 +30,6 @@ enum ForwardedHeaders {
 
   private static func isB3ID(_ value: String?, digits: [Int]) -> Bool {
     guard let value = value?.utf8, digits.contains(value.count) else { return false }
-    return value.allSatisfy { ASCII.isDigit($0) || (ASCII.lowercased($0) >= 0x61 && ASCII.lowercased($0) <= 0x66) }
+    return value.allSatisfy { ASCII.hexValue($0) != nil }
   }
 }

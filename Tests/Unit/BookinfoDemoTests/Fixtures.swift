@@ -9,11 +9,11 @@ import Synchronization
 /// A backend that answers from a function and remembers what it was asked.
 final class ScriptedBackend: Backend {
   private let calls = Mutex<[BackendCall]>([])
-  private let script: @Sendable (BackendCall) throws(CallError) -> BackendAnswer
+  private let script: @Sendable (BackendCall) throws(CallError) -> HTTPResponse
 
-  init(_ script: @escaping @Sendable (BackendCall) throws(CallError) -> BackendAnswer) { self.script = script }
+  init(_ script: @escaping @Sendable (BackendCall) throws(CallError) -> HTTPResponse) { self.script = script }
 
-  func get(_ call: BackendCall) throws(CallError) -> BackendAnswer {
+  func get(_ call: BackendCall) throws(CallError) -> HTTPResponse {
     calls.withLock { $0.append(call) }
     return try script(call)
   }
@@ -21,8 +21,8 @@ final class ScriptedBackend: Backend {
   var received: [BackendCall] { calls.withLock { $0 } }
 }
 
-extension BackendAnswer {
-  static func ok(_ text: String) -> BackendAnswer { BackendAnswer(status: 200, body: Array(text.utf8)) }
+extension HTTPResponse {
+  static func ok(_ text: String) -> HTTPResponse { HTTPResponse(status: 200, body: Array(text.utf8)) }
 }
 
 extension HTTPRequest {

@@ -1,4 +1,5 @@
 import HTTPCodec
+import Primitives
 import Testing
 
 @testable import BookinfoDemo
@@ -19,7 +20,7 @@ private func shop(_ environment: [String: String] = [:], _ backend: ScriptedBack
   try ProductPage(environment: Environment(environment), backend: backend, signer: SessionSigner(secret: "test"))
 }
 
-private func backend(details: BackendAnswer = .ok(details), reviews: BackendAnswer = .ok(reviews())) -> ScriptedBackend {
+private func backend(details: HTTPResponse = .ok(details), reviews: HTTPResponse = .ok(reviews())) -> ScriptedBackend {
   ScriptedBackend { $0.host == "details" ? details : reviews }
 }
 
@@ -41,8 +42,8 @@ private func count(_ part: String, in text: String) -> Int {
 @Suite struct PageStateTests {
   struct State: Sendable, CustomTestStringConvertible {
     var testDescription: String
-    var details = BackendAnswer.ok(BookinfoDemoTests.details)
-    var reviews = BackendAnswer.ok(BookinfoDemoTests.reviews())
+    var details = HTTPResponse.ok(BookinfoDemoTests.details)
+    var reviews = HTTPResponse.ok(BookinfoDemoTests.reviews())
     var user: String?
     var present: [String]
     var absent: [String]
@@ -59,7 +60,7 @@ private func count(_ part: String, in text: String) -> Int {
       present: ["Book Details", "1234567890", "PublisherA", "200", "paperback", "English"],
       absent: ["Error fetching product details"]),
     State(
-      testDescription: "details bad", details: BackendAnswer(status: 503, body: []),
+      testDescription: "details bad", details: HTTPResponse(status: 503, body: []),
       present: ["Error fetching product details", "Sorry, product details are currently unavailable for this book."],
       absent: ["Book Details"]),
     State(
@@ -85,7 +86,7 @@ private func count(_ part: String, in text: String) -> Int {
       testDescription: "zero stars", reviews: .ok(BookinfoDemoTests.reviews(stars(0, "red"), stars(0, "red"))),
       present: Reviews.texts, absent: ["glyphicon-star", "text-red-500"]),
     State(
-      testDescription: "reviews bad", reviews: BackendAnswer(status: 500, body: []),
+      testDescription: "reviews bad", reviews: HTTPResponse(status: 500, body: []),
       present: ["Error fetching product reviews", "Sorry, product reviews are currently unavailable for this book."],
       absent: ["Book Reviews"]),
     State(
@@ -154,7 +155,7 @@ private func count(_ part: String, in text: String) -> Int {
     #expect(good.received.first?.timeouts == .both(.seconds(3)))
     #expect(page.results.prometheusText.contains(#"request_result_total{destination_app="\#(app)",response_code="200"} 1.0"#))
 
-    let bad = ScriptedBackend { _ in BackendAnswer(status: 555, body: []) }
+    let bad = ScriptedBackend { _ in HTTPResponse(status: 555, body: []) }
     let failing = try shop([:], bad)
     let apology = failing.respond(to: .get("/api/v1/products/0" + path))
     #expect(apology.status == 555)
@@ -173,7 +174,7 @@ private func count(_ part: String, in text: String) -> Int {
     let backend = ScriptedBackend { call in
       if first.received.isEmpty {
         _ = try? first.get(call)
-        return BackendAnswer(status: 503, body: [])
+        return HTTPResponse(status: 503, body: [])
       }
       return .ok(reviews())
     }
@@ -283,11 +284,11 @@ private func count(_ part: String, in text: String) -> Int {
 
   @Test(arguments: [[], [0], [0, 255], [1, 2, 3], [251, 239, 190, 255]] as [[UInt8]])
   func `base64url goes there and back`(bytes: [UInt8]) {
-    #expect(Base64URL.decode(Base64URL.encode(bytes).utf8) == bytes)
+    #expect(Base64.decode(Base64.encode(bytes, .url), .url) == bytes)
   }
 
   @Test(arguments: ["A", "AA=", "A+==", "AB", "é"]) func `base64url has one text per value`(text: String) {
-    #expect(Base64URL.decode(text.utf8) == nil)
+    #expect(Base64.decode(text, .url) == nil)
   }
 }
 

@@ -44,7 +44,7 @@ import Testing
 
   @Test(arguments: [503, 404, 555])
   func `without good ratings both reviews say so, in one attempt`(status: Int) throws {
-    let backend = ScriptedBackend { _ in BackendAnswer(status: status, body: Array(Self.good.utf8)) }
+    let backend = ScriptedBackend { _ in HTTPResponse(status: status, body: Array(Self.good.utf8)) }
     let response = try reviews("v2", backend).respond(to: .get("/reviews/0"))
     #expect(response.status == 200)
     #expect(response.text == Self.document(Self.unknown, Self.missing, Self.missing))
