@@ -72,7 +72,7 @@ extension ClusterCore {
 
   /// Proposes on this node, which leads and holds the configuration role, and says where the change comes to stand.
   func place(_ change: ObjectTransaction, deadline: ContinuousClock.Instant) throws -> PlacedProposal {
-    guard raft.isLeader, epoch(of: .configuration) == change.epoch else {
+    guard raft.isLeader, roles.epoch(of: .configuration) == change.epoch else {
       throw MeshError(.notHolder, "this node orders the configuration no more")
     }
     return propose(.configuration(change), at: raft.nextPlace, deadline: deadline)
@@ -123,7 +123,7 @@ public final class PlacedProposal: Sendable {
         if state.result == nil { state.waiter = continuation }
         return state.result
       }
-      if let result { continuation.resume(with: result.mapError { $0 as any Error }) }
+      if let result { continuation.resume(with: result) }
     }
   }
 
@@ -131,10 +131,9 @@ public final class PlacedProposal: Sendable {
     let waiter = state.withLock { state in
       guard state.result == nil else { return nil as CheckedContinuation<Outcome, any Error>? }
       state.result = result
-      defer { state.waiter = nil }
-      return state.waiter
+      return state.waiter.take()
     }
-    waiter?.resume(with: result.mapError { $0 as any Error })
+    waiter?.resume(with: result)
   }
 }
 
@@ -162,7 +161,6 @@ private final class WaitingRead {
   var timer: TimerToken?
 
   func settle(_ result: Result<LogIndex, MeshError>) {
-    continuation?.resume(with: result.mapError { $0 as any Error })
-    continuation = nil
+    continuation.take()?.resume(with: result)
   }
 }

@@ -30,9 +30,7 @@ extension ClusterCore {
   /// Publishes at once what changed: somebody is about to be told that it did.
   func publishPending() {
     guard !pending.isEmpty else { return }
-    let change = pending
-    pending = []
-    publishNow(change)
+    publishNow(exchange(&pending, with: []))
   }
 
   func publishNow(_ change: ClusterChange) {

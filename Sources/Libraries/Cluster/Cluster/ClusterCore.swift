@@ -263,9 +263,7 @@ final class ClusterCore: TurnHandler {
   }
 
   func leaveCompleted() {
-    let waiters = leaveWaiters
-    leaveWaiters = []
-    for waiter in waiters { waiter.resume() }
+    for waiter in exchange(&leaveWaiters, with: []) { waiter.resume() }
   }
 
   nonisolated(nonsending) func leave() async {
@@ -283,10 +281,6 @@ final class ClusterCore: TurnHandler {
   }
 
   // MARK: Registry
-
-  func registryDigest(_ digest: UInt64) { membership.feed(.registryDigest(digest)) }
-
-  func registryDiffers(_ node: NodeName, _ digest: UInt64) { registry.heard(digest: digest, from: node) }
 
   func registryChanged(_ changes: [RowChange]) {
     registryVersion &+= 1
@@ -371,7 +365,6 @@ final class ClusterCore: TurnHandler {
     roles.feed(posture == .active && !isLeaving && raft.takesPart ? RoleLeaseInput.staying : .leaving)
   }
 
-  func epoch(of role: Role) -> RoleEpoch? { roles.epoch(of: role) }
   /// Who leads: heard as a member of the consensus, or from outside of it.
   var leader: NodeName? { raftStatus.leader }
 

@@ -84,7 +84,7 @@ public actor ClusterRuntime {
   }
 
   /// The epoch under which this node may act at this very moment, or nil.
-  public func epoch(of role: Role) -> RoleEpoch? { core.epoch(of: role) }
+  public func epoch(of role: Role) -> RoleEpoch? { core.roles.epoch(of: role) }
 
   /// The workload of a row that `node` signed and has not replaced or withdrawn, as far as is known here; or nil.
   public func verifiedWorkload(_ row: [UInt8], of node: NodeName) -> WorkloadRow? { core.verifiedWorkload(row, of: node) }

@@ -59,7 +59,7 @@ final class DriverOutputs {
       sendStream: { [self] message, node, address in core?.sendStream(message, to: node, at: address) },
       membersChanged: { [self] changes in core?.membersChanged(changes) },
       incarnationRaised: { [self] incarnation in core?.incarnationRaised(incarnation) },
-      registryDiffers: { [self] node, digest in core?.registryDiffers(node, digest) },
+      registryDiffers: { [self] node, digest in core?.registry.heard(digest: digest, from: node) },
       leaveCompleted: { [self] in core?.leaveCompleted() },
       isBarred: { [self] node, host in core?.isBarred(node, at: host) ?? false })
   }
@@ -68,7 +68,7 @@ final class DriverOutputs {
     RegistryDriver.Outputs(
       send: { [self] message, node in core?.send(.registry, .bulk, message, to: node) },
       changed: { [self] in core?.registryChanged($0) },
-      digestChanged: { [self] digest in core?.registryDigest(digest) },
-      rejected: { _, _ in }, gracePeriod: gracePeriod)
+      digestChanged: { [self] digest in core?.membership.feed(.registryDigest(digest)) },
+      gracePeriod: gracePeriod)
   }
 }

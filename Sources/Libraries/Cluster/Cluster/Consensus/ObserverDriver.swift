@@ -44,8 +44,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   func start() { arm() }
 
   func stop() {
-    if let timer { loop.cancel(timer) }
-    timer = nil
+    if let timer = timer.take() { loop.cancel(timer) }
   }
 
   /// The leader that this node follows from outside, while it is heard.

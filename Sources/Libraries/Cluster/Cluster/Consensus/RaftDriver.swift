@@ -101,8 +101,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   func start() { arm() }
 
   func stop() {
-    if let timer { loop.cancel(timer) }
-    timer = nil
+    if let timer = timer.take() { loop.cancel(timer) }
     isStopped = true
     fail(everyoneWith: MeshError(.unavailable, "this node is stopping"))
   }
@@ -138,8 +137,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   private func proposeGathered() {
     guard !gathered.isEmpty else { return }
-    let list = gathered
-    gathered = []
+    let list = exchange(&gathered, with: [])
     var next = raft.nextIndex
     var taken: [Proposal] = []
     var isDisplaced = false
@@ -245,12 +243,11 @@ final class RaftDriver: TimerHandler, TurnHandler {
     case .send(let message, let node): outputs.send(message.encoded(), node, message.isBulk)
     case .apply(let entries): apply(entries)
     case .installSnapshot(let snapshot): install(snapshot)
-    case .becameLeader, .steppedDown, .leaderChanged: outputs.leadershipChanged()
+    case .becameLeader, .steppedDown, .leaderChanged, .configurationChanged: outputs.leadershipChanged()
     case .accepted(let token, let position): accept(token, at: position)
     case .rejected(let token, let reason): reject(token, reason)
     // An earlier effect has applied all entries up to the index of the read.
     case .readReady(let token, _): reads.removeValue(forKey: token)?(.success(state.revision))
-    case .configurationChanged: outputs.leadershipChanged()
     case .diverged(let leader):
       withdraw(because: "the log of this node contradicts the leader's")
       outputs.contradicted(leader)
@@ -370,9 +367,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private func tellProposers() {
     guard !settled.isEmpty else { return }
     outputs.settling()
-    let list = settled
-    settled = []
-    for item in list { item.completion(item.result) }
+    for item in exchange(&settled, with: []) { item.completion(item.result) }
   }
 
   /// Serializes the state off the loop: with many objects that takes longer than a leader may be silent.

@@ -38,8 +38,7 @@ final class RoleDriver: TimerHandler {
   func start() { arm() }
 
   func stop() {
-    if let timer { loop.cancel(timer) }
-    timer = nil
+    if let timer = timer.take() { loop.cancel(timer) }
   }
 
   /// The epoch this node may act under at this very moment, or nil.

@@ -30,8 +30,7 @@ final class RollCallDriver: TimerHandler {
   func start() { timer = loop.schedule(at: EventLoop.monotonicNow(), self) }
 
   func stop() {
-    if let timer { loop.cancel(timer) }
-    timer = nil
+    if let timer = timer.take() { loop.cancel(timer) }
   }
 
   /// The time that Raft has to allow for slow disks. A leader waits for those of its followers, too.

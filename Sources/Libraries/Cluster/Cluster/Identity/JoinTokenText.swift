@@ -128,24 +128,10 @@ public struct JoinTokenText: Hashable, Sendable {
     }
   }
 
-  private static func bytes(of digits: some Sequence<UInt8>) -> [UInt8]? {
-    var bytes: [UInt8] = []
-    var high: UInt8?
-    for digit in digits {
-      let value: UInt8
-      switch digit {
-      case 0x30...0x39: value = digit - 0x30
-      case 0x61...0x66: value = digit - 0x57
-      default: return nil
-      }
-      if let first = high {
-        bytes.append(first << 4 | value)
-        high = nil
-      } else {
-        high = value
-      }
-    }
-    return high == nil ? bytes : nil
+  private static func bytes(of digits: ArraySlice<UInt8>) -> [UInt8]? {
+    let values = digits.filter(ASCII.isLowerAlphanumeric).compactMap(ASCII.hexValue)
+    guard values.count == digits.count, values.count.isMultiple(of: 2) else { return nil }
+    return stride(from: 0, to: values.count, by: 2).map { values[$0] << 4 | values[$0 + 1] }
   }
 
   private init(reading bytes: [UInt8]) throws {
@@ -156,9 +142,7 @@ public struct JoinTokenText: Hashable, Sendable {
     trustDomain = try reader.string(max: 255)
     try SPIFFEID.checkTrustDomain(trustDomain.utf8)
     voters = try reader.count(max: 7)
-    var ports: [UInt16] = []
-    for _ in 0..<Self.portCount { ports.append(try reader.uint16()) }
-    self.ports = ports
+    ports = try (0..<Self.portCount).map { _ in try reader.uint16() }
     var contacts: [Seed] = []
     for _ in 0..<(try reader.count(max: ClusterLimits.tokenContactsMax)) {
       let name = try NodeName(reader.string(max: NodeName.bytesMax))

@@ -47,17 +47,13 @@ public final class NodeAuthority: Sendable {
         ?? CertificateSigner.selfSigned(trustDomain: trustDomain, node: node, key: key, now: now, lifetime: seconds)
       let event = fileExists(path) ? DamagedFile.setAside(path, because: "it holds no certificate of this node's CA") : nil
       repair = event.map { "\($0); this node has written it again" }
-      try Self.keep(signer, at: path)
+      try replaceFile(path, with: signer.certificate.pem, mode: 0o644)
     }
     self.signer = Mutex(signer)
     _ = try renewIfInvalid(at: now)
   }
 
   private static func certificatePath(_ directory: String) -> String { "\(directory)/ca-cert.pem" }
-
-  private static func keep(_ signer: CertificateSigner, at path: String) throws {
-    try replaceFile(path, with: signer.certificate.pem, mode: 0o644)
-  }
 
   /// Empty when the file is missing or damaged.
   private static func load(_ path: String) throws -> [Certificate] {
@@ -115,7 +111,7 @@ public final class NodeAuthority: Sendable {
 
   private func replaceSigner(by renewed: CertificateSigner) {
     // Also on a full disk: the next start renews the stored certificate again.
-    try? Self.keep(renewed, at: Self.certificatePath(directory))
+    CertificateWriter.write([renewed.certificate], to: Self.certificatePath(directory))
     signer.withLock { $0 = renewed }
   }
 

@@ -79,8 +79,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     isStopped = true
     for registration in registrations { loop.deregister(registration) }
     registrations = []
-    if let timer { loop.cancel(timer) }
-    timer = nil
+    if let timer = timer.take() { loop.cancel(timer) }
   }
 
   /// A process that is refused may have sent datagrams under the name, and those of the member would then count as replays.

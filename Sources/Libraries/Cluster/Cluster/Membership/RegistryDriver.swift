@@ -9,7 +9,6 @@ final class RegistryDriver: TimerHandler, TurnHandler {
     var changed: ([RowChange]) -> Void
     /// The membership shows this to peers, so that they notice differences.
     var digestChanged: (UInt64) -> Void
-    var rejected: (RowRejection, NodeName) -> Void
     var gracePeriod: () -> Duration = { .zero }
   }
 
@@ -34,8 +33,7 @@ final class RegistryDriver: TimerHandler, TurnHandler {
   func start() { arm() }
 
   func stop() {
-    if let timer { loop.cancel(timer) }
-    timer = nil
+    if let timer = timer.take() { loop.cancel(timer) }
   }
 
   func receive(_ bytes: [UInt8], from peer: NodeName) {
@@ -131,7 +129,7 @@ final class RegistryDriver: TimerHandler, TurnHandler {
       case .send(let message, let node): outputs.send(message.encoded(), node)
       case .changed(let more): changes = (changes ?? []) + more
       case .rejected(.ownRowAhead(let version), _): raiseIncarnation(to: version.incarnation &+ 1)
-      case .rejected(let rejection, let node): outputs.rejected(rejection, node)
+      case .rejected: break
       case .compactionDue: compact()
       }
     }
@@ -215,12 +213,8 @@ final class RowVerifier {
     {
       return found.key
     }
-    var chain: [Certificate] = []
-    for der in certificates {
-      guard let certificate = try? Certificate(der: der) else { return nil }
-      chain.append(certificate)
-    }
-    guard let identity = try? trust.verifyNode(chain: chain, at: now, as: .server), identity.node == owner,
+    guard let chain = try? certificates.map({ try Certificate(der: $0) }),
+      let identity = try? trust.verifyNode(chain: chain, at: now, as: .server), identity.node == owner,
       let first = chain.first, let key = try? first.publicKey
     else { return nil }
     if known.count >= ClusterLimits.verifiedChainsMax { known = [:] }

@@ -92,30 +92,19 @@ public final class NodeStorage: Sendable {
   }
 
   /// Keeps a whole control state (`ControlState.snapshot`) to serve from after a restart; false when the disk does not take it.
-  public func keep(_ state: [UInt8]) async -> Bool {
-    await withCheckedContinuation { done in
-      background.run {
-        done.resume(returning: self.withLocalStore { try $0.keep(state) } == nil)
-      }
-    }
-  }
+  public func keep(_ state: [UInt8]) async -> Bool { await writeInBackground { try $0.keep(state) } }
 
   /// Keeps what was applied since the state that was kept; false when the disk does not take it.
-  public func keep(_ entries: [LogEntry]) async -> Bool {
-    await withCheckedContinuation { done in
-      background.run {
-        done.resume(returning: self.withLocalStore { try $0.keep(entries) } == nil)
-      }
-    }
-  }
+  public func keep(_ entries: [LogEntry]) async -> Bool { await writeInBackground { try $0.keep(entries) } }
 
   /// Keeps the rows of other nodes that have changed since the last call. What the disk does not take is written with the next.
   public func keep(_ registry: Registry, wallSeconds: Int64) async {
+    _ = await writeInBackground { try $0.keep(registry, wallSeconds: wallSeconds) }
+  }
+
+  private func writeInBackground(_ body: @escaping @Sendable (LocalStore) throws -> Void) async -> Bool {
     await withCheckedContinuation { done in
-      background.run {
-        _ = self.withLocalStore { try $0.keep(registry, wallSeconds: wallSeconds) }
-        done.resume()
-      }
+      background.run { done.resume(returning: self.withLocalStore(body) == nil) }
     }
   }
 

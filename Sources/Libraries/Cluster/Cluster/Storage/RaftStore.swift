@@ -300,10 +300,8 @@ final class RaftStore {
   private static let healTermKey = "heal until term"
 
   private func keep(healUntil position: LogPosition) throws(StorageError) {
-    for (key, number) in [(Self.healKey, position.index.number), (Self.healTermKey, position.term.number)] {
-      try database.execute(
-        "INSERT OR REPLACE INTO meta(key, value) VALUES(?, ?)", [.text(key), .blob(Array("\(number)".utf8))])
-    }
+    try keep(Self.healKey, "\(position.index.number)")
+    try keep(Self.healTermKey, "\(position.term.number)")
   }
 
   /// Where the log has to be made whole again, unless it has been since. An earlier version kept the index alone.

@@ -50,10 +50,7 @@ public final class StorageExecutor: SerialExecutor {
   private func loop() {
     while true {
       signal.wait()
-      let (work, isStopped) = queue.withLock { queue in
-        defer { queue.work = [] }
-        return (queue.work, queue.isStopped)
-      }
+      let (work, isStopped) = queue.withLock { (exchange(&$0.work, with: []), $0.isStopped) }
       for item in work {
         switch item {
         case .job(let job): job.runSynchronously(on: asUnownedSerialExecutor())

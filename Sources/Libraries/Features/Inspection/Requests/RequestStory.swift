@@ -58,12 +58,7 @@ public struct RequestStory: Hashable, Sendable, Codable {
 
   /// Whether the way up from `hop` comes by `other`.
   private static func leads(from hop: Int, to other: Int, _ parents: [Int?]) -> Bool {
-    var next = parents[hop]
-    while let current = next {
-      if current == other { return true }
-      next = parents[current]
-    }
-    return false
+    sequence(first: hop) { parents[$0] }.dropFirst().contains(other)
   }
 }
 

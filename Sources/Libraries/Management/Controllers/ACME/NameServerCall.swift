@@ -65,8 +65,7 @@ final class NameServerCall: EventHandler {
   }
 
   private func settle(_ result: Result<[UInt8], any Error>) {
-    guard let continuation else { return }
-    self.continuation = nil
+    guard let continuation = continuation.take() else { return }
     if let registration { loop.deregister(registration) }
     if let timer { loop.cancel(timer) }
     continuation.resume(with: result)

@@ -6,11 +6,8 @@ enum OrderMetrics {
   static func families(of reports: [CertificateReport]) -> [MetricFamily] {
     guard !reports.isEmpty else { return [] }
     func gauge(_ name: String, _ help: String, _ value: (CertificateReport) -> Int64?) -> MetricFamily {
-      MetricFamily(
-        name: name, help: help, kind: .gauge, labelNames: ["namespace", "name"],
-        series: reports.compactMap { report in
-          value(report).map { MetricSeries(labelValues: [report.namespace, report.name], value: .number(Double($0))) }
-        })
+      let values = reports.compactMap { report in value(report).map { ([report.namespace, report.name], Double($0)) } }
+      return .gauge(name, help, ["namespace", "name"], values)
     }
     return [
       gauge("mesh_acme_certificate_ready", "1 while the Secret holds a valid certificate for the names.") { $0.ready ? 1 : 0 },

@@ -7,9 +7,7 @@ enum MovingAddressMetrics {
   static func families(_ holdings: [AddressHolding], on node: NodeName) -> [MetricFamily] {
     guard !holdings.isEmpty else { return [] }
     func gauge(_ name: String, _ help: String, _ value: (AddressHolding) -> Double) -> MetricFamily {
-      MetricFamily(
-        name: name, help: help, kind: .gauge, labelNames: ["address"],
-        series: holdings.map { MetricSeries(labelValues: [$0.address], value: .number(value($0))) })
+      .gauge(name, help, ["address"], holdings.map { ([$0.address], value($0)) })
     }
     return [
       gauge("mesh_moving_address_held", "1 where this node holds the address.") { $0.holder == node.string ? 1 : 0 },

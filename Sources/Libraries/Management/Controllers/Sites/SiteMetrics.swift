@@ -9,11 +9,7 @@ enum SiteMetrics {
     let sites: [SiteView] = all.filter { !$0.record.isInvited && $0.record.relation != .guest }
     guard !sites.isEmpty else { return [] }
     func gauge(_ name: String, _ help: String, _ value: (SiteView) -> Double?) -> MetricFamily {
-      MetricFamily(
-        name: name, help: help, kind: .gauge, labelNames: ["site"],
-        series: sites.compactMap { site in
-          value(site).map { MetricSeries(labelValues: [site.record.name.string], value: .number($0)) }
-        })
+      .gauge(name, help, ["site"], sites.compactMap { site in value(site).map { ([site.record.name.string], $0) } })
     }
     return [
       gauge("mesh_site_borders", "Live borders of this site that reach the other.") { Double($0.ways.count) },

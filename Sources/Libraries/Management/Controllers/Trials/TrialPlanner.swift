@@ -10,18 +10,16 @@ import Trials
 
 /// Makes a trial of a validated change: refuses what cannot be tried, and asks all nodes for the traffic that it concerns.
 public struct TrialPlanner: Sendable {
-  private let cluster: ClusterRuntime
   private let confinement: Confinement
-  private let access: ConnectedCluster
+  private let cluster: ConnectedCluster
   private let snapshots: SnapshotPublisher
 
   package init(
     cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, confinement: Confinement, clock: WallClock
   ) {
     self.confinement = confinement
-    self.cluster = cluster
     self.snapshots = snapshots
-    access = ConnectedCluster(cluster, system: system, clock: clock)
+    self.cluster = ConnectedCluster(cluster, system: system, clock: clock)
   }
 
   /// - Parameter changed: the objects that differ from those of `control`.
@@ -51,7 +49,7 @@ public struct TrialPlanner: Sendable {
       rootNamespace: confinement.feed.rules.rootNamespace)
     let scope = reach.scope(of: changed + replaced)
     let questions = Dictionary(uniqueKeysWithValues: view.aliveNodes.map { ($0, TrialQuestion(about: scope)) })
-    let answers = await access.ask(questions)
+    let answers = await cluster.ask(questions)
     do throws(TrialSelection.Refusal) {
       return Trial(
         number: TrialRecords(control).nextNumber, seconds: seconds,

@@ -54,9 +54,7 @@ struct StatusError: Error {
   init(_ reason: Reason, _ message: String, causes: [Cause] = []) {
     self.reason = reason
     self.message = message
-    let items = causes.map { cause -> JSONValue in
-      ["reason": .string(cause.reason), "field": .string(cause.field), "message": .string(cause.message)]
-    }
+    let items = causes.map { JSONValue.stringMap(["reason": $0.reason, "field": $0.field, "message": $0.message]) }
     if !items.isEmpty { details = ["causes": .array(items)] }
   }
 
