@@ -93,8 +93,6 @@ struct ConfigStore: Sendable {
 
   /// Objects of several kinds, oldest first.
   mutating func oldestFirst(_ kinds: Set<ObjectKind>) -> [VersionedObject] {
-    var found: [VersionedObject] = []
-    for kind in kinds.sorted(by: { $0.rawValue < $1.rawValue }) { found += oldestFirst(kind) }
-    return found.sorted(by: VersionedObject.isOlder)
+    kinds.flatMap { oldestFirst($0) }.sorted(by: VersionedObject.isOlder)
   }
 }

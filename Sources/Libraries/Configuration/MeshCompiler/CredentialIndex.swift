@@ -9,28 +9,24 @@ struct CredentialIndex {
     var authorities: [UInt8]?
   }
 
-  private let secrets: [String: Secret]
+  private var secrets: [String: Secret] = [:]
   private let namespace: String
   /// Names carry namespaces, and where there is no such Secret, the gateway's of that name counts.
   private let fallsBack: Bool
 
   init(_ objects: [StoredObject], namespace: String) {
-    var secrets: [String: Secret] = [:]
     for stored in objects where stored.key.namespace == namespace {
       if case .secret(let secret) = stored.object.spec { secrets[stored.key.name] = secret }
     }
-    self.secrets = secrets
     self.namespace = namespace
     fallsBack = false
   }
 
   /// For Gateways made of Ingresses, which name `namespace/name`: the Secret of that namespace, else of the gateway's.
   init(ofIngressesIn objects: [StoredObject], gateway namespace: String) {
-    var secrets: [String: Secret] = [:]
     for stored in objects {
       if case .secret(let secret) = stored.object.spec { secrets["\(stored.key.namespace)/\(stored.key.name)"] = secret }
     }
-    self.secrets = secrets
     self.namespace = namespace
     fallsBack = true
   }

@@ -1,3 +1,5 @@
+import MeshObjects
+
 /// Destinations that something compiled leads to, and where each led: it is valid while they lead there.
 struct DestinationDependencies: Sendable {
   private let known: [(query: DestinationQuery, answer: DestinationAnswer)]
@@ -17,8 +19,7 @@ struct DestinationDependencies: Sendable {
 
   /// Resolves each query once.
   init(_ queries: [DestinationQuery], for client: ClientScope, _ pool: inout ClusterPool) {
-    var seen: Set<DestinationQuery> = []
-    known = queries.filter { seen.insert($0).inserted }.map { (query: $0, answer: pool.destination($0, client: client)) }
+    known = queries.removingRepeats().map { (query: $0, answer: pool.destination($0, client: client)) }
     index = known.count > CompilerLimits.searchedDestinationsMax ? Index(known) : nil
   }
 

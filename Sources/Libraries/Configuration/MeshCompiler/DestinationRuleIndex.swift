@@ -102,9 +102,7 @@ struct DestinationRuleIndex: Sendable {
 
 extension DestinationRule {
   fileprivate var clientLabelKeys: [String] {
-    let policies = [trafficPolicy] + subsets.map(\.trafficPolicy)
-    let blocks = policies.compactMap { $0 }.flatMap { [$0.blocks] + $0.portLevelSettings.map(\.blocks) }
-    let priorities = blocks.flatMap { $0.loadBalancer?.locality?.failoverPriority ?? [] }
+    let priorities = allBlocks.flatMap { $0.loadBalancer?.locality?.failoverPriority ?? [] }
     return (workloadSelector ?? [:]).keys.sorted() + priorities.map { String($0.prefix { $0 != "=" }) }
   }
 }

@@ -91,8 +91,7 @@ struct GatewayCompiler {
     var listeners = gatewayAPI.compile(ownedBy: owner, findings: &findings) { target, gateway in
       let query = DestinationQuery(
         host: target.host, subset: nil, port: target.port, listenerPort: target.port, isUDP: target.isUDP)
-      let answer = pool.destination(query, client: topology.scope(of: client, at: gateway))
-      return (answer.cluster, answer.name)
+      return pool.destination(query, client: topology.scope(of: client, at: gateway))
     }
     for (index, listener) in listeners.enumerated() {
       guard case .autoPassthrough = listener.role else { continue }

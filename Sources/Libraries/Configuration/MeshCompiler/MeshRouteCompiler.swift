@@ -118,14 +118,7 @@ final class MeshRouteCompiler {
   }
 
   /// Services that are exported to the client and that its Sidecar lets it see.
-  var visible: [Int] {
-    let exported = catalog.visible(from: client.namespace)
-    guard let scope else { return exported }
-    return exported.filter { index in
-      let service = catalog.entries[index].service
-      return scope.admits(service.host, namespace: service.namespace)
-    }
-  }
+  var visible: [Int] { catalog.visible(from: client.namespace).filter(isVisible) }
 
   /// The same with their names, own services first, so that short names and shared addresses go to them.
   var named: [VisibleService] {
@@ -182,8 +175,7 @@ final class MeshRouteCompiler {
     let compiler = GatewayAPI.MeshRouteCompiler(topology: gatewayAPI, settings: settings, clientNamespace: client.namespace)
     let routes = compiler.routes(host: service.host, namespace: service.namespace, port: port) { target in
       let query = DestinationQuery(host: target.host, subset: nil, port: target.port, listenerPort: port)
-      let answer = pool.destination(query, client: client)
-      return (answer.cluster, answer.name)
+      return pool.destination(query, client: client)
     }
     return routes.map {
       CachedVirtualHost(

@@ -73,7 +73,7 @@ final class RouteCompiler: Sendable {
     guard !weighted.isEmpty else { return nil }
     var destinations: [WeightedDestination] = []
     for item in weighted {
-      let target = destination(item.destination, rule.namespace, at: place, lookup)
+      let target = lookup(query(item.destination, rule.namespace, at: place))
       let request = HeaderCompiler.request(item.headers.request)
       destinations.append(
         WeightedDestination(
@@ -82,10 +82,6 @@ final class RouteCompiler: Sendable {
     }
     return .forward(destinations)
   }
-
-  private func destination(
-    _ written: VirtualService.Destination, _ namespace: String, at place: Place, _ lookup: Lookup
-  ) -> DestinationAnswer { lookup(query(written, namespace, at: place)) }
 
   /// A destination as it is asked for; an unwritten port is the only one of the service, else the listener's.
   func query(_ written: VirtualService.Destination, _ namespace: String, at place: Place) -> DestinationQuery {
@@ -97,7 +93,7 @@ final class RouteCompiler: Sendable {
   private func mirrors(_ rule: VirtualServiceIndex.Rule, at place: Place, _ lookup: Lookup) -> [MirrorPolicy] {
     var result: [MirrorPolicy] = []
     for mirror in rule.route.mirrors where mirror.percentage > 0 {
-      let target = destination(mirror.destination, rule.namespace, at: place, lookup)
+      let target = lookup(query(mirror.destination, rule.namespace, at: place))
       result.append(
         MirrorPolicy(
           cluster: target.cluster, clusterName: target.name, partsPerMillion: Self.partsPerMillion(mirror.percentage)))
@@ -166,5 +162,11 @@ final class RouteCompiler: Sendable {
       allowOrigins: origins.compactMap(MatchCompiler.text), allowMethods: written.allowMethods,
       allowHeaders: written.allowHeaders, exposeHeaders: written.exposeHeaders, maxAge: written.maxAge,
       allowCredentials: written.allowCredentials, forwardUnmatchedPreflights: written.unmatchedPreflights != .ignore)
+  }
+}
+
+extension RouteOrigin {
+  init(_ key: ObjectKey, rule: Int, list: String = "http") {
+    self.init(kind: key.kind.rawValue, namespace: key.namespace, name: key.name, rule: rule, list: list)
   }
 }

@@ -54,25 +54,19 @@ extension ServiceCatalog {
 
   /// These hosts and all that they are aliases of.
   private func withTargets(_ hosts: Set<String>) -> Set<String> {
-    if aliases.isEmpty { return hosts }
-    var found = hosts
-    var open = Array(hosts)
-    while let host = open.popLast() {
-      open += (byHost[host] ?? []).compactMap { entries[$0].aliasTarget }.filter { found.insert($0).inserted }
-    }
-    return found
+    following(hosts) { host in (byHost[host] ?? []).compactMap { entries[$0].aliasTarget } }
   }
 
   /// These hosts and every name that stands for one of them, whoever may use it.
   func withAliases(_ hosts: Set<String>) -> Set<String> {
+    following(hosts) { host in (aliases[host] ?? []).map { entries[$0].service.host } }
+  }
+
+  private func following(_ hosts: Set<String>, _ next: (String) -> [String]) -> Set<String> {
     if aliases.isEmpty { return hosts }
     var found = hosts
     var open = Array(hosts)
-    while let host = open.popLast() {
-      for index in aliases[host] ?? [] where found.insert(entries[index].service.host).inserted {
-        open.append(entries[index].service.host)
-      }
-    }
+    while let host = open.popLast() { open += next(host).filter { found.insert($0).inserted } }
     return found
   }
 

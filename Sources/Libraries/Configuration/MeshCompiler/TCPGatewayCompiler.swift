@@ -67,10 +67,7 @@ extension GatewayCompiler {
       return .autoPassthrough(
         exposedClusters(item.server.hosts.map { ServerHost($0, namespace: item.gateway.namespace) }, pool: &pool))
     case .simple, .mutual, .optionalMutual, .istioMutual:
-      let settings = ServerTLSCompiler(
-        tls, credentials: credentials(of: item.gateway), defaults: self.settings.snapshot.tlsDefaults
-      )
-      .settings
+      let settings = ServerTLS(tls, credentials: credentials(of: item.gateway), defaults: self.settings.snapshot.tlsDefaults)
       for case .missing(let reason) in settings.sources {
         findings.append(
           Finding(
@@ -114,7 +111,7 @@ extension GatewayCompiler {
   /// Only the first rule set with a fitting `tcp[]` rule counts.
   private func tcpRoutes(_ item: Listener.Item, pool: inout ClusterPool) -> [TCPRoute] {
     for entry in entries(on: alone(item).gateways) where isBound(entry, to: item) && !boundHosts(entry, item).isEmpty {
-      let routes = opaque.routes(entry, at: place(item), isMesh: false, pool: &pool)
+      let routes = opaque.routes(entry, at: place(item), pool: &pool)
       if !routes.isEmpty { return routes }
     }
     return []
@@ -132,8 +129,7 @@ extension GatewayCompiler {
 }
 
 /// Turns a server's `tls` block into what the data plane needs (Istio, Gateway).
-struct ServerTLSCompiler {
-  let settings: ServerTLS
+extension ServerTLS {
 
   /// - Parameter defaults: the mesh's, for a server that says nothing itself.
   init(_ written: Gateway.TLS, credentials: CredentialIndex, defaults: TLSDefaults) {
@@ -169,7 +165,7 @@ struct ServerTLSCompiler {
     tls.curves = written.curves.isEmpty ? defaults.curves : written.curves
     tls.revocations = written.revocations.map { .file($0) }
     tls.applicationProtocols = written.applicationProtocols
-    settings = tls
+    self = tls
   }
 
   private static func sources(_ written: Gateway.TLS, _ found: [CredentialIndex.Credential]) -> [ServerTLS.Source] {

@@ -108,7 +108,7 @@ final class TCPRouteCompiler {
       let rules = port.protocol.isDeclaredHTTP || virtualService?.tcp.isEmpty != false ? nil : virtualService
       let cached = cache.service(
         target, port, names: names, rules: rules, query: query(target, port.number), client: client, pool: &pool
-      ) { rules, pool in routes(rules, at: place(port.number), isMesh: true, pool: &pool) }
+      ) { rules, pool in routes(rules, at: place(port.number), pool: &pool) }
       ports[port.number, default: Port()].services.append(cached)
     }
   }
@@ -121,8 +121,7 @@ final class TCPRouteCompiler {
     let connections = GatewayAPI.MeshConnectionCompiler(topology: gatewayAPI, clientNamespace: client.namespace)
     let found = connections.rules(host: target.host, namespace: target.namespace, port: port.number) { backend in
       let query = DestinationQuery(host: backend.host, subset: nil, port: backend.port, listenerPort: port.number)
-      let answer = pool.destination(query, client: client)
-      return (answer.cluster, answer.name)
+      return pool.destination(query, client: client)
     }
     guard let found else { return nil }
     var service = TCPService(
@@ -158,11 +157,7 @@ final class TCPRouteCompiler {
   }
 
   static func sorted(_ routes: [ServerNameRoute]) -> [ServerNameRoute] {
-    routes.enumerated().sorted { a, b in
-      if ServerNamePattern.isMoreSpecific(a.element.pattern, b.element.pattern) { return true }
-      if ServerNamePattern.isMoreSpecific(b.element.pattern, a.element.pattern) { return false }
-      return a.offset < b.offset
-    }.map(\.element)
+    routes.sorted { ServerNamePattern.isMoreSpecific($0.pattern, $1.pattern) }
   }
 }
 
@@ -170,14 +165,12 @@ final class TCPRouteCompiler {
 
 extension TCPRouteCompiler {
   /// The `tcp[]` rules that fit a place.
-  func routes(_ entry: VirtualServiceIndex.Entry, at place: RouteCompiler.Place, isMesh: Bool, pool: inout ClusterPool)
-    -> [TCPRoute]
-  {
+  func routes(_ entry: VirtualServiceIndex.Entry, at place: RouteCompiler.Place, pool: inout ClusterPool) -> [TCPRoute] {
     entry.tcp.enumerated().flatMap { index, rule -> [TCPRoute] in
       let fitting = rule.match.filter { applies($0, entry, at: place) }
       if fitting.isEmpty && !rule.match.isEmpty { return [] }
       guard let destinations = destinations(rule.route, entry, at: place, pool: &pool) else { return [] }
-      let origin = Self.origin(entry, index, "tcp")
+      let origin = RouteOrigin(entry.key, rule: index, list: "tcp")
       if rule.match.isEmpty { return [TCPRoute(origin: origin, destinations: destinations)] }
       return fitting.map { match in
         TCPRoute(origin: origin, subnets: match.destinationSubnets.compactMap { AddressBlock($0) }, destinations: destinations)
@@ -196,7 +189,8 @@ extension TCPRouteCompiler {
       guard let destinations = destinations(rule.route, entry, at: place, pool: &pool) else { continue }
       for match in rule.match where applies(match.conditions, entry, at: place) {
         let subnets = match.conditions.destinationSubnets.compactMap { AddressBlock($0) }
-        let route = TCPRoute(origin: Self.origin(entry, index, "tls"), subnets: subnets, destinations: destinations)
+        let route = TCPRoute(
+          origin: RouteOrigin(entry.key, rule: index, list: "tls"), subnets: subnets, destinations: destinations)
         for written in match.sniHosts.map({ $0.lowercased() }) {
           let names = hosts.map { $0.compactMap { HostName.narrower(written, $0) } } ?? [written]
           result += Set(names).sorted().map { ServerNameRoute(pattern: ServerNamePattern($0), route: route) }
@@ -235,9 +229,6 @@ extension TCPRouteCompiler {
     }
   }
 
-  private static func origin(_ entry: VirtualServiceIndex.Entry, _ rule: Int, _ list: String) -> RouteOrigin {
-    RouteOrigin(kind: entry.key.kind.rawValue, namespace: entry.key.namespace, name: entry.key.name, rule: rule, list: list)
-  }
 }
 
 extension PortProtocol {

@@ -121,7 +121,7 @@ extension VirtualServiceIndex {
     var delegates: Set<ObjectKey> = []
     for (index, route) in service.http.enumerated() {
       guard let delegate = route.delegate else {
-        rules.append(Rule(route: route, namespace: key.namespace, origin: Self.origin(key, index)))
+        rules.append(Rule(route: route, namespace: key.namespace, origin: RouteOrigin(key, rule: index)))
         continue
       }
       let name = delegate.key(from: key.namespace)
@@ -151,16 +151,12 @@ extension VirtualServiceIndex {
     return Entry(stored, service, http: rules, findings: findings, delegates: delegates, settings: settings)
   }
 
-  private static func origin(_ key: ObjectKey, _ rule: Int) -> RouteOrigin {
-    RouteOrigin(kind: key.kind.rawValue, namespace: key.namespace, name: key.name, rule: rule)
-  }
-
   private static func merge(
     _ root: VirtualService.HTTPRoute, of rootKey: ObjectKey, _ delegate: VirtualService, _ key: ObjectKey
   ) -> [Rule] {
     let isWhole = root.match.isEmpty || root.match.contains { $0.uri == .prefix("/") }
     return delegate.http.enumerated().compactMap { index, route in
-      var origin = origin(key, index)
+      var origin = RouteOrigin(key, rule: index)
       origin.root = RouteOrigin.Root(namespace: rootKey.namespace, name: rootKey.name, delegatesAllPaths: isWhole)
       return Delegation.merge(root: root, delegate: route).map { Rule(route: $0, namespace: key.namespace, origin: origin) }
     }

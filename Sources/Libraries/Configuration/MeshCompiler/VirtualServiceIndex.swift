@@ -56,14 +56,7 @@ struct VirtualServiceIndex: Sendable {
   private static let placedMax = 64
 
   /// Where an entry stands among all, or would.
-  private func place(of entry: Entry) -> Int {
-    var (low, high) = (0, entries.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if Entry.isOlder(entries[middle], entry) { low = middle + 1 } else { high = middle }
-    }
-    return low
-  }
+  private func place(of entry: Entry) -> Int { entries.partitionPoint { Entry.isOlder($0, entry) } }
 
   private mutating func removeFromIndexes(_ gone: [Entry]) {
     if gone.isEmpty { return }

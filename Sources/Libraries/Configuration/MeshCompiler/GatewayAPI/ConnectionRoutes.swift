@@ -15,9 +15,7 @@ extension GatewayAPI.Topology {
     _ route: Route, at parent: GatewayAPI.ReferenceTable.Parent, _ destination: GatewayAPI.HTTPRouteCompiler.Destination
   ) -> [TCPRoute] {
     route.connectionRules.enumerated().compactMap { index, rule in
-      let origin = RouteOrigin(
-        kind: route.key.kind.rawValue, namespace: route.key.namespace, name: route.key.name, rule: index,
-        list: route.key.kind == .udpRoute ? "udp" : "http")
+      let origin = RouteOrigin(route.key, rule: index, list: route.key.kind == .udpRoute ? "udp" : "http")
       let weighted = rule.backends.filter { $0.weight > 0 }
       guard !weighted.isEmpty else { return nil }
       return TCPRoute(
@@ -74,7 +72,7 @@ extension GatewayAPI {
     }
 
     private static func nowhere(_ route: Topology.Route) -> TCPRoute {
-      let origin = RouteOrigin(kind: route.key.kind.rawValue, namespace: route.key.namespace, name: route.key.name, rule: 0)
+      let origin = RouteOrigin(route.key, rule: 0)
       return TCPRoute(
         origin: origin, destinations: [WeightedDestination(cluster: nil, clusterName: route.key.description, weight: 1)])
     }

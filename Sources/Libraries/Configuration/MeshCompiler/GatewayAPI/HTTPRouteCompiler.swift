@@ -11,10 +11,10 @@ extension GatewayAPI {
     /// A route with what of the host name it matches; the more specific comes first.
     typealias Candidate = (route: Topology.Route, hostname: String, gateway: ObjectKey?)
     /// Where a host and port lead for the client at hand.
-    typealias Destination = (_ target: ReferenceTable.Target) -> (cluster: ClusterIndex?, name: String)
+    typealias Destination = (_ target: ReferenceTable.Target) -> DestinationAnswer
     /// The same, by way of one of the Gateways that the client stands for; nil: none.
     typealias GatewayDestination =
-      (_ target: ReferenceTable.Target, _ gateway: ObjectKey?) -> (cluster: ClusterIndex?, name: String)
+      (_ target: ReferenceTable.Target, _ gateway: ObjectKey?) -> DestinationAnswer
 
     /// Where a route is attached, which decides what it may refer to.
     private struct Place {
@@ -44,16 +44,12 @@ extension GatewayAPI {
         }
       }
       // Stable: what is equal stays in the order of routes (oldest first, then by name) and rules.
-      let ordered = entries.enumerated().sorted { a, b in
-        Self.precedes(a.element, b.element) ?? (a.offset < b.offset)
-      }.map(\.element)
+      let ordered = entries.sorted(by: Self.precedes)
       var result: [SnapshotModel.Route] = []
       for entry in ordered {
         guard let match = Self.compile(entry.match) else { continue }
         // Alternatives of one rule that follow each other are one route.
-        let origin = RouteOrigin(
-          kind: entry.route.key.kind.rawValue, namespace: entry.route.key.namespace, name: entry.route.key.name,
-          rule: entry.ruleIndex)
+        let origin = RouteOrigin(entry.route.key, rule: entry.ruleIndex)
         if let last = result.last, last.origin == origin {
           result[result.count - 1].matches.append(match)
           continue
@@ -65,11 +61,9 @@ extension GatewayAPI {
       return result
     }
 
-    /// nil when neither comes first by its conditions.
-    private static func precedes(_ a: Entry, _ b: Entry) -> Bool? {
+    private static func precedes(_ a: Entry, _ b: Entry) -> Bool {
       if a.hostname != b.hostname { return HostName.isMoreSpecific(a.hostname, b.hostname) }
-      let (left, right) = (rank(a.match), rank(b.match))
-      return left == right ? nil : left.lexicographicallyPrecedes(right)
+      return rank(a.match).lexicographicallyPrecedes(rank(b.match))
     }
 
     /// Exact paths, longer prefixes, patterns; then a method, more headers, more query parameters. Smaller comes first.

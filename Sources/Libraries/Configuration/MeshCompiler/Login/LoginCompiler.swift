@@ -54,9 +54,7 @@ struct LoginCompiler: Sendable {
     for index in listeners.indices where !listeners[index].table.ports.isEmpty {
       let listener: GatewayListener = listeners[index]
       let kind: ObjectKind = listener.classes.isEmpty ? .gateway : .kubernetesGateway
-      let gateways: [ObjectKey] = listener.gateways.map { name in
-        ObjectKey(kind: kind, namespace: String(name.prefix { $0 != "/" }), name: String(name.drop { $0 != "/" }.dropFirst()))
-      }
+      let gateways = listener.keys
       var logins: GatewayLogins = GatewayLogins()
       let workload: WorkloadRecord = record(listener)
       let place = LoginListener(gateways: gateways, namespace: workload.namespace, settings: settings)

@@ -56,10 +56,7 @@ public struct AnalysisInput {
     for document in YAMLParser.parse(source.bytes).documents {
       let items = document["kind"].flatMap { DocumentTree($0).text }.map { $0.hasSuffix("List") } == true
       let documents = items ? DocumentTree(document)["items"].items.compactMap(\.node) : [document]
-      for document in documents {
-        guard let resource = AnalyzedResource(document, source: source.name, namespace: namespace) else { continue }
-        add(resource)
-      }
+      for document in documents { add(document, source: source.name, namespace: namespace) }
     }
   }
 

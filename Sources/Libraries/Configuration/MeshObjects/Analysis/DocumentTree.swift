@@ -8,11 +8,7 @@ struct DocumentTree {
   subscript(key: String) -> DocumentTree { DocumentTree(node?[key]) }
 
   /// Whether there is a value here that is not null.
-  var exists: Bool {
-    guard let node else { return false }
-    if case .null = node.value { return false }
-    return true
-  }
+  var exists: Bool { node?.isNull == false }
 
   var text: String? {
     switch node?.value {

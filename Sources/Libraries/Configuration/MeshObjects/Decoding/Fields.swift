@@ -26,12 +26,19 @@ struct Fields {
   /// Decodes a mapping; anything else is an error and nil.
   @inline(never) @_semantics("optimize.sil.specialize.generic.never")
   static func decode<T: FieldDecodable>(_ node: YAMLNode, at path: FieldPath, into report: inout Report) -> T? {
+    decode(node, at: path, into: &report) { T(&$0) }
+  }
+
+  @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+  private static func decode<T>(_ node: YAMLNode, at path: FieldPath, into report: inout Report, _ read: (inout Fields) -> T?)
+    -> T?
+  {
     guard case .mapping(let entries) = node.value else {
       report.error(path, "expected a mapping, found \(node.kind)", hint: LookAlike.hint(in: node))
       return nil
     }
     var fields = Fields(report.isProtobufJSON ? entries.inCamelCase : entries, path: path, report: report)
-    let value = T(&fields)
+    let value = read(&fields)
     fields.reportUnknown()
     report = fields.report
     return value
@@ -239,6 +246,13 @@ struct Fields {
     return Fields.decode(node, at: path / name, into: &report)
   }
 
+  /// Decodes a nested mapping that needs no type of its own. Fields that `read` does not ask for are reported as unknown.
+  @discardableResult
+  mutating func object<T>(_ name: String, _ read: (inout Fields) -> T?) -> T? {
+    guard let node = value(name) else { return nil }
+    return Fields.decode(node, at: path / name, into: &report, read)
+  }
+
   mutating func required<T: FieldDecodable>(_ name: String) -> T? {
     guard let node = value(name) else {
       error(name, "required")
@@ -251,6 +265,11 @@ struct Fields {
     sequence(name) { (node, path, report) in Fields.decode(node, at: path, into: &report) }
   }
 
+  /// Decodes a list of mappings, each as `object(_:_:)` does.
+  mutating func list<T>(_ name: String, _ read: (inout Fields) -> T?) -> [T] {
+    sequence(name) { (node, path, report) in Fields.decode(node, at: path, into: &report, read) }
+  }
+
   mutating func strings(_ name: String) -> [String] {
     sequence(name) { (node, path, report) in
       if case .string(let text) = node.value { return text }
@@ -260,13 +279,13 @@ struct Fields {
   }
 
   mutating func ints(_ name: String, in range: ClosedRange<Int>) -> [Int] {
-    sequence(name) { (node, path, report) in
-      guard case .int(let number) = node.value, let value = Int(exactly: number), range.contains(value) else {
-        report.error(path, "expected a number in \(range.lowerBound)–\(range.upperBound), found \(node.kind)")
-        return nil
-      }
-      return value
-    }
+    sequence(name) { (node, path, report) in Self.int(node, at: path, in: range, into: &report) }
+  }
+
+  private static func int(_ node: YAMLNode, at path: FieldPath, in range: ClosedRange<Int>, into report: inout Report) -> Int? {
+    if case .int(let number) = node.value, let value = Int(exactly: number), range.contains(value) { return value }
+    report.error(path, "expected a number in \(range.lowerBound)–\(range.upperBound), found \(node.kind)")
+    return nil
   }
 
   /// What to do about a value that is no text.
@@ -313,13 +332,7 @@ struct Fields {
   }
 
   mutating func intMap(_ name: String, in range: ClosedRange<Int>) -> [Keyed<Int>] {
-    entries(name) { (node, path, report) in
-      guard case .int(let number) = node.value, let value = Int(exactly: number), range.contains(value) else {
-        report.error(path, "expected a number in \(range.lowerBound)–\(range.upperBound), found \(node.kind)")
-        return nil
-      }
-      return value
-    }
+    entries(name) { (node, path, report) in Self.int(node, at: path, in: range, into: &report) }
   }
 
   @inline(never) @_semantics("optimize.sil.specialize.generic.never")

@@ -13,8 +13,7 @@ public struct ShownObject {
   /// - Parameter canonical: as `MeshObject.stored` gave it; nil when this version cannot read it.
   public init?(canonical: [UInt8]) {
     guard let head = Self.head(of: canonical), let metadata = head["metadata"] else { return nil }
-    var isSecret = false
-    if case .string("Secret")? = head["kind"]?.value { isSecret = true }
+    let isSecret = DocumentTree(head)["kind"].text == "Secret"
     guard let shown = Self.redacted(canonical, isSecret: isSecret) else { return nil }
     self.canonical = shown
     let stamp = ObjectStamp(of: head)

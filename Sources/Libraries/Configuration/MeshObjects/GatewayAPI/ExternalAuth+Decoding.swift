@@ -7,13 +7,12 @@ extension GatewayAPI.ExternalAuth: FieldDecodable {
   init(_ fields: inout Fields) {
     let spoken: Spoken? = fields.name("protocol")
     let reference = fields.reference("backendRef", kind: "Service")
-    let grpc: GRPCSettings? = fields.object("grpc")
+    let grpcHeaders = fields.object("grpc") { $0.headerNames("allowedHeaders") }
     let http: HTTPSettings? = fields.object("http")
-    let body: ForwardedBody? = fields.object("forwardBody")
+    bodyBytesMax = fields.object("forwardBody") { $0.int("maxSize", in: 0...Int(UInt16.max)) } ?? 0
     backend = reference ?? GatewayAPI.ObjectReference(group: "", kind: "Service", name: "")
-    bodyBytesMax = body?.bytesMax ?? 0
     switch spoken {
-    case .grpc, nil: form = .grpc(allowedHeaders: grpc?.allowedHeaders ?? [])
+    case .grpc, nil: form = .grpc(allowedHeaders: grpcHeaders ?? [])
     case .http:
       form = .http(
         path: http?.path ?? "", allowedHeaders: http?.allowedHeaders ?? [],
@@ -32,11 +31,6 @@ extension GatewayAPI.ExternalAuth: FieldDecodable {
     }
   }
 
-  private struct GRPCSettings: FieldDecodable {
-    let allowedHeaders: [String]
-    init(_ fields: inout Fields) { allowedHeaders = fields.headerNames("allowedHeaders") }
-  }
-
   private struct HTTPSettings: FieldDecodable {
     let path: String
     let allowedHeaders: [String]
@@ -53,10 +47,6 @@ extension GatewayAPI.ExternalAuth: FieldDecodable {
     private static let marks = Set("-/._~!$&'()*+,;=:@%".utf8)
   }
 
-  private struct ForwardedBody: FieldDecodable {
-    let bytesMax: Int
-    init(_ fields: inout Fields) { bytesMax = fields.int("maxSize", in: 0...Int(UInt16.max)) ?? 0 }
-  }
 }
 
 extension Fields {

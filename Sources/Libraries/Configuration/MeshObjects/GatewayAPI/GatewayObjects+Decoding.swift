@@ -21,8 +21,8 @@ extension GatewayAPI.Gateway: FieldDecodable {
     className = fields.requiredString("gatewayClassName")
     listeners = fields.list("listeners")
     addresses = fields.list("addresses")
-    let allowed: Allowed? = fields.object("allowedListeners")
-    allowedListeners = allowed?.namespaces ?? .none
+    let allowed = fields.object("allowedListeners") { $0.object("namespaces") as GatewayAPI.NamespaceFields? }
+    allowedListeners = allowed?.selection ?? .none
     let infrastructure: InfrastructureFields? = fields.object("infrastructure")
     labels = infrastructure?.labels ?? [:]
     annotations = infrastructure?.annotations ?? [:]
@@ -42,13 +42,6 @@ extension GatewayAPI.Gateway: FieldDecodable {
     GatewayAPI.Listener.check(listeners, &fields)
   }
 
-  private struct Allowed: FieldDecodable {
-    let namespaces: GatewayAPI.NamespaceSelection
-    init(_ fields: inout Fields) {
-      namespaces = (fields.object("namespaces") as GatewayAPI.NamespaceFields?)?.selection ?? .none
-    }
-  }
-
   private struct InfrastructureFields: FieldDecodable {
     let labels: [String: String]
     let annotations: [String: String]
@@ -64,13 +57,9 @@ extension GatewayAPI.Gateway: FieldDecodable {
     let backend: GatewayAPI.ObjectReference?
     let frontend: GatewayAPI.FrontendTLS?
     init(_ fields: inout Fields) {
-      backend = (fields.object("backend") as Backend?)?.certificate
+      backend = fields.object("backend") { $0.reference("clientCertificateRef", kind: "Secret") }
       frontend = fields.object("frontend")
     }
-  }
-  private struct Backend: FieldDecodable {
-    let certificate: GatewayAPI.ObjectReference?
-    init(_ fields: inout Fields) { certificate = fields.reference("clientCertificateRef", kind: "Secret") }
   }
 }
 
@@ -330,11 +319,10 @@ extension GatewayAPI.BackendTLSPolicy: FieldDecodable {
     let usesSystem: Bool
     let hostname: String
     let names: [String]
-    private enum WellKnown: String, CaseIterable { case system = "System" }
     init(_ fields: inout Fields) {
       authorities = fields.references("caCertificateRefs", kind: "ConfigMap")
       let wellKnown = fields.text("wellKnownCACertificates")
-      usesSystem = wellKnown == WellKnown.system.rawValue
+      usesSystem = wellKnown == "System"
       hostname = fields.requiredString("hostname").lowercased()
       names = (fields.list("subjectAltNames") as [AlternativeName]).map(\.value)
       if fields.report.hasErrors { return }
@@ -363,12 +351,6 @@ extension Fields {
   /// Takes a field that nothing acts on, and says so where it is written.
   mutating func note(_ name: String, _ consequence: String) {
     if has(name) { report.notEnforced(path / name, consequence) }
-  }
-}
-
-extension GatewayAPI.ObjectReference {
-  init(group: String, kind: String, name: String) {
-    self.init(group: group, kind: kind, namespace: nil, name: name, sectionName: nil, port: nil)
   }
 }
 

@@ -165,7 +165,9 @@ extension GatewayAPI.HTTPMatch: FieldDecodable {
       if !value.hasPrefix("/") { return "must be an absolute path: begin with '/'" }
       if value.utf8.count > 1024 { return "at most 1024 bytes" }
       let forbidden = ["//", "/./", "/../", "%2f", "%2F", "#"]
-      if let found = forbidden.first(where: { value.holds($0) }) { return "must not contain '\(found)'" }
+      if let found = forbidden.first(where: { value.utf8.firstRange(of: $0.utf8) != nil }) {
+        return "must not contain '\(found)'"
+      }
       return value.hasSuffix("/..") || value.hasSuffix("/.") ? "must not end with '/..' or '/.'" : nil
     }
 
@@ -223,36 +225,30 @@ extension GatewayAPI.Backend: FieldDecodable {
 extension GatewayAPI.GRPCRoute: FieldDecodable {
   init(_ fields: inout Fields) {
     common = GatewayAPI.RouteParents(&fields)
-    rules = (fields.list("rules") as [Rule]).map(\.rule)
+    rules = fields.list("rules", Self.rule)
     GatewayAPI.HTTPRule.checkNames(rules, &fields)
   }
 
-  private struct Rule: FieldDecodable {
-    let rule: GatewayAPI.HTTPRule
-    init(_ fields: inout Fields) {
-      let name = fields.text("name") ?? ""
-      let matches: [Match] = fields.list("matches")
-      let filters = GatewayAPI.Filter.list(&fields)
-      let backends: [GatewayAPI.Backend] = fields.list("backendRefs")
-      let session: GatewayAPI.Session? = fields.object("sessionPersistence")
-      GatewayAPI.Backend.check(backends, &fields)
-      let any = GatewayAPI.HTTPMatch(
-        path: .prefix(""), headers: [], query: [], method: nil,
-        grpc: GatewayAPI.GRPCMethod(service: nil, method: nil, isRegex: false))
-      rule = GatewayAPI.HTTPRule(
-        name: name, matches: matches.isEmpty ? [any] : matches.map(\.match), filters: filters, backends: backends,
-        requestTimeout: nil, backendTimeout: nil, retry: nil, session: session)
-    }
+  private static func rule(_ fields: inout Fields) -> GatewayAPI.HTTPRule {
+    let name = fields.text("name") ?? ""
+    let matches = fields.list("matches", match)
+    let filters = GatewayAPI.Filter.list(&fields)
+    let backends: [GatewayAPI.Backend] = fields.list("backendRefs")
+    let session: GatewayAPI.Session? = fields.object("sessionPersistence")
+    GatewayAPI.Backend.check(backends, &fields)
+    let any = GatewayAPI.HTTPMatch(
+      path: .prefix(""), headers: [], query: [], method: nil,
+      grpc: GatewayAPI.GRPCMethod(service: nil, method: nil, isRegex: false))
+    return GatewayAPI.HTTPRule(
+      name: name, matches: matches.isEmpty ? [any] : matches, filters: filters, backends: backends,
+      requestTimeout: nil, backendTimeout: nil, retry: nil, session: session)
   }
 
-  private struct Match: FieldDecodable {
-    let match: GatewayAPI.HTTPMatch
-    init(_ fields: inout Fields) {
-      let method = (fields.object("method") as Method?)?.method
-      let headers = GatewayAPI.HTTPMatch.unique(fields.list("headers"), lowercased: true)
-      let named = method ?? GatewayAPI.GRPCMethod(service: nil, method: nil, isRegex: false)
-      match = GatewayAPI.HTTPMatch(path: named.path, headers: headers, query: [], method: nil, grpc: named)
-    }
+  private static func match(_ fields: inout Fields) -> GatewayAPI.HTTPMatch {
+    let method = (fields.object("method") as Method?)?.method
+    let headers = GatewayAPI.HTTPMatch.unique(fields.list("headers"), lowercased: true)
+    let named = method ?? GatewayAPI.GRPCMethod(service: nil, method: nil, isRegex: false)
+    return GatewayAPI.HTTPMatch(path: named.path, headers: headers, query: [], method: nil, grpc: named)
   }
 
   private struct Method: FieldDecodable {
@@ -320,17 +316,5 @@ extension GatewayAPI.ConnectionRule: FieldDecodable {
     backends = fields.list("backendRefs")
     GatewayAPI.Backend.check(backends, &fields)
     if backends.isEmpty && !fields.report.hasErrors { fields.error("backendRefs", "required") }
-  }
-}
-
-extension String {
-  /// Whether `part` stands somewhere in the text, by bytes.
-  fileprivate func holds(_ part: String) -> Bool {
-    var rest = utf8[...]
-    while rest.count >= part.utf8.count {
-      if rest.starts(with: part.utf8) { return true }
-      rest.removeFirst()
-    }
-    return false
   }
 }

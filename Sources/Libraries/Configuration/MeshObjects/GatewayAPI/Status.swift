@@ -233,15 +233,7 @@ private struct StatusWriter {
       }
       if leads { ancestors.insert(topology.listeners[item.listener].gateway) }
     }
-    let list = ancestors.sorted().map { key in
-      let gateway = GatewayAPI.ObjectReference(group: GatewayAPI.group, kind: "Gateway", name: key.name)
-      return YAMLNode.map([
-        ("ancestorRef", Self.reference(gateway, own: key.namespace)),
-        ("conditions", conditions([policy.accepted, policy.resolved], of: policy.key, at: key.description)),
-        ("controllerName", .text(GatewayAPI.controllerName)),
-      ])
-    }
-    return .map([("ancestors", .list(list))])
+    return status(ofPolicy: policy.key, at: ancestors.sorted().map { ($0, policy.accepted) }, adding: [policy.resolved])
   }
 
   /// One ancestor for each Gateway of a policy's targets, with the first problem that the policy has there.
@@ -253,12 +245,14 @@ private struct StatusWriter {
     return result
   }
 
-  private mutating func status(ofPolicy policy: ObjectKey, at ancestors: [(ObjectKey, Condition)]) -> YAMLNode {
+  private mutating func status(
+    ofPolicy policy: ObjectKey, at ancestors: [(ObjectKey, Condition)], adding others: [Condition] = []
+  ) -> YAMLNode {
     let list: [YAMLNode] = ancestors.map { key, accepted in
       let ancestor = GatewayAPI.ObjectReference(group: key.kind.group, kind: key.kind.documentKind, name: key.name)
       return .map([
         ("ancestorRef", Self.reference(ancestor, own: key.namespace)),
-        ("conditions", conditions([accepted], of: policy, at: key.description)),
+        ("conditions", conditions([accepted] + others, of: policy, at: key.description)),
         ("controllerName", .text(GatewayAPI.controllerName)),
       ])
     }

@@ -143,9 +143,7 @@ extension LoginPolicy.OpenID: FieldDecodable {
       settings.tokenEndpoint = fields.loginURL("tokenEndpoint")
       settings.endSessionEndpoint = fields.loginURL("endSessionEndpoint")
       backends = (fields.boundedList("backendRefs") as [Backend]).map(\.reference)
-      if fields.has("backendSettings") {
-        fields.report.notEnforced(fields.path / "backendSettings", "the provider is called at its URLs")
-      }
+      fields.note("backendSettings", "the provider is called at its URLs")
     }
   }
 
@@ -154,27 +152,8 @@ extension LoginPolicy.OpenID: FieldDecodable {
 
     init(_ fields: inout Fields) {
       reference = ReferenceFields(&fields).completed(kind: "Service", group: "")
-      for name in ["weight", "fallback"] where fields.has(name) {
-        fields.report.notEnforced(fields.path / name, "the provider is called at its URLs")
-      }
+      for name in ["weight", "fallback"] { fields.note(name, "the provider is called at its URLs") }
     }
-  }
-
-  private struct CookieConfig: FieldDecodable {
-    let sameSite: OpenIDLogin.SameSite?
-    init(_ fields: inout Fields) { sameSite = fields.name("sameSite") }
-  }
-
-  private struct Forwarding: FieldDecodable {
-    let header: String?
-    init(_ fields: inout Fields) {
-      header = fields.requiredString("header").isEmpty ? nil : fields.identityHeader("header")
-    }
-  }
-
-  private struct DeniedRedirects: FieldDecodable {
-    let headers: [DeniedHeader]
-    init(_ fields: inout Fields) { headers = fields.boundedList("headers") }
   }
 
   private struct DeniedHeader: FieldDecodable {
@@ -217,12 +196,15 @@ extension LoginPolicy.OpenID: FieldDecodable {
     settings.refreshSeconds = fields.lifetime("defaultRefreshTokenTTL") ?? settings.refreshSeconds
     settings.attemptSeconds = fields.lifetime("csrfTokenTTL") ?? settings.attemptSeconds
     settings.forwardsAccessToken = fields.bool("forwardAccessToken") ?? false
-    settings.idTokenHeader = (fields.object("forwardIDToken") as Forwarding?)?.header
+    settings.idTokenHeader = fields.object("forwardIDToken") {
+      $0.requiredString("header").isEmpty ? nil : $0.identityHeader("header")
+    }
     if settings.forwardsAccessToken, settings.idTokenHeader == "authorization" {
       fields.error("forwardIDToken", "forwardAccessToken takes the header Authorization", hint: "name another header")
     }
     settings.passesVerifiedTokens = fields.bool("passThroughAuthHeader") ?? false
-    settings.unredirected = (fields.object("denyRedirect") as DeniedRedirects?)?.headers.compactMap(\.match) ?? []
+    let denied: [DeniedHeader]? = fields.object("denyRedirect") { $0.boundedList("headers") }
+    settings.unredirected = denied?.compactMap(\.match) ?? []
   }
 
   private mutating func readPaths(_ fields: inout Fields) {
@@ -258,10 +240,8 @@ extension LoginPolicy.OpenID: FieldDecodable {
       settings.cookieDomain = written
       if !NameForm.isSubdomain(written) { fields.error("cookieDomain", "not a domain in lower case, such as shop.example") }
     }
-    settings.sameSite = (fields.object("cookieConfig") as CookieConfig?)?.sameSite ?? .lax
-    if fields.has("cookieNames") {
-      fields.report.notEnforced(fields.path / "cookieNames", "applications get tokens by forwardAccessToken and forwardIDToken")
-    }
+    settings.sameSite = fields.object("cookieConfig") { $0.name("sameSite") } ?? .lax
+    fields.note("cookieNames", "applications get tokens by forwardAccessToken and forwardIDToken")
     if fields.bool("disableTokenEncryption") == true {
       fields.report.notEnforced(fields.path / "disableTokenEncryption", "cookies are always encrypted")
     }

@@ -21,10 +21,6 @@ extension ObjectMeta: FieldDecodable {
     if !namespace.isEmpty && !NameForm.isLabel(namespace) {
       fields.error("namespace", "'\(namespace.prefix(80))' is not a namespace: use lower-case letters, digits and '-'")
     }
-    for (key, value) in labels.sorted(by: { $0.key < $1.key }) {
-      if let problem = NameForm.labelProblem(key: key, value: value) {
-        fields.report.error(fields.path / "labels" / key, problem)
-      }
-    }
+    ObjectRules.checkLabels(labels, at: fields.path / "labels", into: &fields.report)
   }
 }

@@ -122,9 +122,7 @@ extension L2Advertisement: FieldDecodable {
     nodeSelectors = fields.list("nodeSelectors")
     gatewaySelectors = fields.list("serviceSelectors")
     interfaces = fields.strings("interfaces")
-    if fields.has("preferredNodeSelectors") {
-      fields.report.notEnforced(fields.path / "preferredNodeSelectors", "all nodes that nodeSelectors admit rank alike")
-    }
+    fields.note("preferredNodeSelectors", "all nodes that nodeSelectors admit rank alike")
     // IFNAMSIZ, and the kernel's dev_valid_name.
     for (index, name) in interfaces.enumerated()
     where !(1...15).contains(name.utf8.count) || name.utf8.contains(where: { $0 <= 0x20 || $0 == 0x2F || $0 == 0x3A }) {

@@ -44,7 +44,7 @@ extension BackendTrafficPolicy: FieldDecodable {
     if overrides?.count ?? 0 > ResponsePolicyLimits.overrides {
       fields.error("responseOverride", "at most \(ResponsePolicyLimits.overrides) rules")
     }
-    for (name, advice) in Self.others where fields.has(name) { fields.report.notEnforced(fields.path / name, advice) }
+    for (name, advice) in Self.others { fields.note(name, advice) }
     if several.isEmpty, one == nil, !fields.has("targetSelectors"), !fields.report.hasErrors {
       fields.error("targetRefs", "required", hint: "name a Gateway or an HTTPRoute of this namespace")
     }
@@ -85,7 +85,7 @@ private struct SelectorFields: FieldDecodable {
 
   init(_ fields: inout Fields) {
     let (kind, labels) = (fields.targetKind(), GatewayAPI.Selector(&fields))
-    if fields.has("namespaces") { fields.report.notEnforced(fields.path / "namespaces", "only its own namespace is searched") }
+    fields.note("namespaces", "only its own namespace is searched")
     selector = kind.map { BackendTrafficPolicy.Selector(kind: $0, labels: labels) }
   }
 }

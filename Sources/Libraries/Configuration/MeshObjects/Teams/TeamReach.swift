@@ -65,10 +65,7 @@ package struct TeamReach {
 
 extension DestinationRule {
   /// A gateway looks the name up in its own namespace, so a shared one would show its certificate where a team says.
-  package var namesCredentials: Bool {
-    ([trafficPolicy] + subsets.map(\.trafficPolicy)).compactMap(\.self)
-      .flatMap { [$0.blocks] + $0.portLevelSettings.map(\.blocks) }.contains { $0.tls?.credentialName != nil }
-  }
+  package var namesCredentials: Bool { allBlocks.contains { $0.tls?.credentialName != nil } }
 }
 
 extension Sidecar {

@@ -180,16 +180,13 @@ extension References {
   ) -> Problem? {
     let owner = parent.namespace ?? namespace
     let name = "\(owner)/\(parent.name)"
-    guard
-      case .kubernetesGateway(let gateway)? =
-        index[ObjectKey(kind: .kubernetesGateway, namespace: owner, name: parent.name)]?.object.spec
-    else {
+    let key = ObjectKey(kind: .kubernetesGateway, namespace: owner, name: parent.name)
+    guard case .kubernetesGateway(let gateway)? = index[key]?.object.spec else {
       let isIstios = index[ObjectKey(kind: .gateway, namespace: owner, name: parent.name)] != nil
       return missing(
         path / "name", "the Gateway \(name) is not found",
         hint: isIstios ? "the one of this name is Istio's, whose routes are VirtualServices" : nil)
     }
-    let key = ObjectKey(kind: .kubernetesGateway, namespace: owner, name: parent.name)
     if let foreign = index[key]?.object.foreignClass(among: { index[$0]?.object }) {
       return Problem(
         severity: .warning, code: Finding.Code.notEnforced, path: path / "name",

@@ -72,7 +72,7 @@ struct HTTPRouteRules {
       report.warning(path, "sourceLabels and sourceNamespace are ignored because the match lists gateways")
     }
     VirtualServiceRules.checkSource(match.sourceLabels, match.sourceNamespace, at: path, into: &report)
-    VirtualServiceRules.checkMatchGateways(match.gateways, at: path / "gateways", into: &report)
+    VirtualServiceRules.checkGateways(match.gateways, at: path / "gateways", into: &report)
   }
 
   private func checkHeaderKey(_ key: String, at path: FieldPath, into report: inout Report) {

@@ -41,11 +41,7 @@ struct OutsideMutualTLS {
 
 extension DestinationRule {
   fileprivate var demandsMutualTLS: Bool {
-    ([trafficPolicy] + subsets.map(\.trafficPolicy)).compactMap(\.self).contains { policy in
-      ([policy.blocks] + policy.portLevelSettings.map(\.blocks)).contains {
-        $0.tls?.mode == .istioMutual && $0.tls?.subjectAltNames == []
-      }
-    }
+    allBlocks.contains { $0.tls?.mode == .istioMutual && $0.tls?.subjectAltNames == [] }
   }
 }
 

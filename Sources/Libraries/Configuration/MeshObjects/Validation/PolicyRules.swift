@@ -13,12 +13,8 @@ package enum PolicyRules {
 
   static func check(_ policy: AuthorizationPolicy, meta: ObjectMeta, into report: inout Report) {
     let rules = FieldPath.spec / "rules"
-    switch policy.action {
-    case .deny, .custom:
-      if policy.rules.isEmpty {
-        report.error(rules, "\(policy.action.rawValue) without rules has no meaning: rules are required")
-      }
-    case .allow, .audit: break
+    if policy.action == .deny || policy.action == .custom, policy.rules.isEmpty {
+      report.error(rules, "\(policy.action.rawValue) without rules has no meaning: rules are required")
     }
     if policy.action == .custom {
       if policy.provider?.isEmpty ?? true { report.error(.spec / "provider", "`provider.name` must not be empty with CUSTOM") }

@@ -51,7 +51,7 @@ enum VirtualServiceRules {
     }
   }
 
-  private static func checkGateways(_ gateways: [String], at path: FieldPath, into report: inout Report) {
+  static func checkGateways(_ gateways: [String], at path: FieldPath, into report: inout Report) {
     for (index, gateway) in gateways.enumerated() {
       let parts = gateway.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
       let named = parts.count == 2 && (parts[0] == "." || NameForm.isLabel(parts[0])) && NameForm.isSubdomain(parts[1])
@@ -128,14 +128,8 @@ enum VirtualServiceRules {
   static func checkSource(
     _ labels: [String: String], _ namespace: String, at path: FieldPath, into report: inout Report
   ) {
-    for (key, value) in labels.sorted(by: { $0.key < $1.key }) {
-      if let problem = NameForm.labelProblem(key: key, value: value) { report.error(path / "sourceLabels" / key, problem) }
-    }
+    ObjectRules.checkLabels(labels, at: path / "sourceLabels", into: &report)
     if !namespace.isEmpty && !NameForm.isLabel(namespace) { report.error(path / "sourceNamespace", "not a namespace") }
-  }
-
-  static func checkMatchGateways(_ gateways: [String], at path: FieldPath, into report: inout Report) {
-    checkGateways(gateways, at: path, into: &report)
   }
 
   static func checkDestination(_ destination: VirtualService.Destination, at path: FieldPath, into report: inout Report) {
@@ -152,8 +146,7 @@ enum VirtualServiceRules {
 
   static func checkWeights(_ weights: [Int], at path: FieldPath, into report: inout Report) {
     guard weights.count > 1 else { return }
-    var total = 0
-    for weight in weights { total += weight }
+    let total = weights.reduce(0, +)
     if total == 0 { report.error(path, "total destination weight cannot be 0", hint: "give at least one destination a weight") }
     if total > Int(UInt32.max) { report.error(path, "the weights add up to more than \(UInt32.max)") }
   }

@@ -4,15 +4,11 @@ extension AuthorizationPolicy: FieldDecodable {
   init(_ fields: inout Fields) {
     target = PolicyTarget(&fields)
     action = fields.name("action") ?? .allow
-    provider = (fields.object("provider") as Provider?)?.name
+    provider = fields.object("provider") { $0.string("name") ?? "" }
     rules = fields.list("rules")
     if rules.count > 512 { fields.error("rules", "at most 512 rules") }
   }
 
-  private struct Provider: FieldDecodable {
-    let name: String
-    init(_ fields: inout Fields) { name = fields.string("name") ?? "" }
-  }
 }
 
 extension AuthorizationPolicy.Rule: FieldDecodable {

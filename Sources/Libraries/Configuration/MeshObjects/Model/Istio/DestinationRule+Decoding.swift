@@ -28,10 +28,9 @@ extension DestinationRule.TrafficPolicy: FieldDecodable {
     portLevelSettings = fields.list("portLevelSettings")
     retryBudget = fields.object("retryBudget")
     let tunnel: Tunnel? = fields.object("tunnel")
-    let proxyProtocol: ProxyProtocol? = fields.object("proxyProtocol")
+    proxyProtocol = fields.object("proxyProtocol") { $0.name("version") ?? ProxyProtocolVersion.v1 }
     if tunnel != nil && proxyProtocol != nil { fields.error("tunnel", "tunnel and proxyProtocol exclude each other") }
     if tunnel != nil { fields.report.notEnforced(fields.path / "tunnel", "connections are not tunnelled") }
-    self.proxyProtocol = proxyProtocol.map { $0.version ?? .v1 }
     let others = portLevelSettings.isEmpty && retryBudget == nil && tunnel == nil && proxyProtocol == nil
     if blocks.isEmpty && others && !fields.report.hasErrors {
       fields.error("", "the traffic policy is empty", hint: "leave it out")
@@ -50,10 +49,6 @@ extension DestinationRule.TrafficPolicy: FieldDecodable {
     }
   }
 
-  private struct ProxyProtocol: FieldDecodable {
-    var version: ProxyProtocolVersion?
-    init(_ fields: inout Fields) { version = fields.name("version") }
-  }
 }
 
 extension DestinationRule.RetryBudget: FieldDecodable {
@@ -276,71 +271,41 @@ extension DestinationRule.LocalitySetting.Failover: FieldDecodable {
 
 extension DestinationRule.ConnectionPool: FieldDecodable {
   init(_ fields: inout Fields) {
-    let tcp: TCP? = fields.object("tcp")
-    let http: HTTP? = fields.object("http")
-    maxConnections = tcp?.maxConnections
-    connectTimeout = tcp?.connectTimeout
-    tcpIdleTimeout = tcp?.idleTimeout
-    maxConnectionDuration = tcp?.maxConnectionDuration
-    keepAlive = tcp?.keepAlive
-    http1MaxPendingRequests = http?.maxPendingRequests
-    http2MaxRequests = http?.maxRequests
-    maxRequestsPerConnection = http?.maxRequestsPerConnection
-    maxRetries = http?.maxRetries
-    httpIdleTimeout = http?.idleTimeout
-    upgradesHTTP1 = http?.upgradePolicy.flatMap { $0 == .byDefault ? nil : $0 == .upgrade }
-    useClientProtocol = http?.useClientProtocol ?? false
-    maxConcurrentStreams = http?.maxConcurrentStreams
-    http2KeepAlive = http?.keepAlive
-    if tcp == nil && http == nil && !fields.report.hasErrors {
+    useClientProtocol = false
+    let hasTCP = fields.object("tcp") { readTCP(&$0) } != nil
+    let hasHTTP = fields.object("http") { readHTTP(&$0) } != nil
+    if !hasTCP && !hasHTTP && !fields.report.hasErrors {
       fields.error("", "the connection pool is empty", hint: "write tcp or http")
     }
   }
 
-  private struct TCP: FieldDecodable {
-    var maxConnections: Int?
-    var connectTimeout: Duration?
-    var idleTimeout: Duration?
-    var maxConnectionDuration: Duration?
-    var keepAlive: TCPKeepAlive?
-    init(_ fields: inout Fields) {
-      maxConnections = fields.count32("maxConnections")
-      connectTimeout = fields.duration("connectTimeout")
-      idleTimeout = fields.duration("idleTimeout", min: .zero)
-      maxConnectionDuration = fields.duration("maxConnectionDuration")
-      keepAlive = (fields.object("tcpKeepalive") as KeepAliveFields?)?.policy
-    }
+  private mutating func readTCP(_ fields: inout Fields) {
+    maxConnections = fields.count32("maxConnections")
+    connectTimeout = fields.duration("connectTimeout")
+    tcpIdleTimeout = fields.duration("idleTimeout", min: .zero)
+    maxConnectionDuration = fields.duration("maxConnectionDuration")
+    keepAlive = (fields.object("tcpKeepalive") as KeepAliveFields?)?.policy
   }
 
-  private struct HTTP: FieldDecodable {
-    enum UpgradePolicy: String, CaseIterable {
-      case byDefault = "DEFAULT"
-      case never = "DO_NOT_UPGRADE"
-      case upgrade = "UPGRADE"
-    }
-    var maxPendingRequests: Int?
-    var maxRequests: Int?
-    var maxRequestsPerConnection: Int?
-    var maxRetries: Int?
-    var idleTimeout: Duration?
-    var upgradePolicy: UpgradePolicy?
-    var useClientProtocol: Bool
-    var maxConcurrentStreams: Int?
-    var keepAlive: HTTP2KeepAlive?
+  private enum UpgradePolicy: String, CaseIterable {
+    case byDefault = "DEFAULT"
+    case never = "DO_NOT_UPGRADE"
+    case upgrade = "UPGRADE"
+  }
 
-    init(_ fields: inout Fields) {
-      maxPendingRequests = fields.count32("http1MaxPendingRequests")
-      maxRequests = fields.count32("http2MaxRequests")
-      maxRequestsPerConnection = fields.count32("maxRequestsPerConnection")
-      maxRetries = fields.count32("maxRetries")
-      idleTimeout = fields.duration("idleTimeout")
-      upgradePolicy = fields.name("h2UpgradePolicy")
-      useClientProtocol = fields.bool("useClientProtocol") ?? false
-      maxConcurrentStreams = fields.count32("maxConcurrentStreams")
-      keepAlive = (fields.object("http2KeepAlive") as HTTP2KeepAliveFields?)?.policy
-      if upgradePolicy == .upgrade && useClientProtocol {
-        fields.error("useClientProtocol", "h2UpgradePolicy UPGRADE and useClientProtocol exclude each other")
-      }
+  private mutating func readHTTP(_ fields: inout Fields) {
+    http1MaxPendingRequests = fields.count32("http1MaxPendingRequests")
+    http2MaxRequests = fields.count32("http2MaxRequests")
+    maxRequestsPerConnection = fields.count32("maxRequestsPerConnection")
+    maxRetries = fields.count32("maxRetries")
+    httpIdleTimeout = fields.duration("idleTimeout")
+    let upgradePolicy: UpgradePolicy? = fields.name("h2UpgradePolicy")
+    upgradesHTTP1 = upgradePolicy.flatMap { $0 == .byDefault ? nil : $0 == .upgrade }
+    useClientProtocol = fields.bool("useClientProtocol") ?? false
+    maxConcurrentStreams = fields.count32("maxConcurrentStreams")
+    http2KeepAlive = (fields.object("http2KeepAlive") as HTTP2KeepAliveFields?)?.policy
+    if upgradePolicy == .upgrade && useClientProtocol {
+      fields.error("useClientProtocol", "h2UpgradePolicy UPGRADE and useClientProtocol exclude each other")
     }
   }
 

@@ -9,6 +9,12 @@ public struct DestinationRule: Hashable, Sendable {
   /// Labels of the client workloads this applies to; nil = all.
   public var workloadSelector: [String: String]?
 
+  /// The settings of the rule, of its subsets, and of their ports.
+  package var allBlocks: [Blocks] {
+    let policies = ([trafficPolicy] + subsets.map(\.trafficPolicy)).compactMap(\.self)
+    return policies.flatMap { [$0.blocks] + $0.portLevelSettings.map(\.blocks) }
+  }
+
   public struct Subset: Hashable, Sendable {
     public var name: String
     public var labels: [String: String]

@@ -75,13 +75,8 @@ struct EnvoyFilterMatch: FieldDecodable {
     let subFilter: String?
     init(_ fields: inout Fields) {
       name = fields.text("name").map(EnvoyFilterName.current)
-      subFilter = (fields.object("subFilter") as Named?)?.name.map(EnvoyFilterName.current)
+      subFilter = fields.object("subFilter") { $0.text("name") }.map(EnvoyFilterName.current)
     }
-  }
-
-  private struct Named: FieldDecodable {
-    let name: String?
-    init(_ fields: inout Fields) { name = fields.text("name") }
   }
 
   private struct Routes: FieldDecodable {
@@ -112,7 +107,7 @@ struct EnvoyFilterMatch: FieldDecodable {
     init(_ fields: inout Fields) {
       _ = fields.port("portNumber")
       _ = fields.object("filter") as Filter?
-      _ = fields.object("route") as Named?
+      fields.object("route") { $0.text("name") }
     }
   }
 }

@@ -51,15 +51,11 @@ extension Gateway.Server: FieldDecodable {
   }
 
   private func checkBind(_ fields: inout Fields) {
-    guard let bind else {
-      if port == 0 { fields.error("port", "the port number must be 1–65535") }
-      return
-    }
-    if bind.hasPrefix("unix://") {
+    if let bind, bind.hasPrefix("unix://") {
       if port != 0 { fields.error("bind", "a Unix socket has no port: the port number must be 0") }
       if let problem = SocketForm.problem(bind) { fields.error("bind", problem) }
     } else {
-      if !AddressForm.isAddress(bind) { fields.error("bind", "must be an IP address or a unix:// path") }
+      if let bind, !AddressForm.isAddress(bind) { fields.error("bind", "must be an IP address or a unix:// path") }
       if port == 0 { fields.error("port", "the port number must be 1–65535") }
     }
   }

@@ -9,11 +9,8 @@ extension ProxyConfig: FieldDecodable {
     for (name, value) in environmentVariables.sorted(by: { $0.key < $1.key }) where value.utf8.count > 2048 {
       fields.report.error(fields.path / "environmentVariables" / name, "at most 2048 bytes")
     }
-    _ = fields.object("image") as Image?
+    fields.object("image") { $0.string("imageType") }
     _ = fields.object("connectionSettings") as ConnectionSettings?
   }
 
-  private struct Image: FieldDecodable {
-    init(_ fields: inout Fields) { _ = fields.string("imageType") }
-  }
 }

@@ -73,13 +73,9 @@ extension ProxyExtension {
     let value: FilterBinding.Match
     init(_ fields: inout Fields) {
       let mode: Mode? = fields.name("mode")
-      let ports: [Port] = fields.list("ports")
+      let ports: [PortSelector] = fields.list("ports")
       value = FilterBinding.Match(side: mode == .client ? .client : mode == .server ? .server : nil, ports: ports.map(\.number))
     }
-  }
-  private struct Port: FieldDecodable {
-    let number: UInt16
-    init(_ fields: inout Fields) { number = fields.requiredPort("number") }
   }
 }
 

@@ -14,20 +14,11 @@ extension TelemetryPolicy: FieldDecodable {
     }
   }
 
-  fileprivate struct Provider: FieldDecodable {
-    let name: String
-    init(_ fields: inout Fields) { name = fields.requiredString("name") }
-  }
-  fileprivate struct ModeMatch: FieldDecodable {
-    let mode: Mode?
-    init(_ fields: inout Fields) { mode = fields.name("mode") }
-  }
-
   fileprivate static func providers(_ fields: inout Fields) -> [String] {
-    (fields.list("providers") as [Provider]).map(\.name)
+    fields.list("providers") { $0.requiredString("name") }
   }
   fileprivate static func mode(_ fields: inout Fields) -> Mode {
-    (fields.object("match") as ModeMatch?)?.mode ?? .clientAndServer
+    fields.object("match") { $0.name("mode") } ?? .clientAndServer
   }
 }
 
@@ -58,12 +49,12 @@ extension TelemetryPolicy {
   private struct Tag: FieldDecodable {
     var tag: TelemetryPolicy.CustomTag?
     init(_ fields: inout Fields) {
-      let literal: Value? = fields.object("literal")
+      let literal = fields.object("literal") { $0.requiredString("value") }
       let formatter: Formatter? = fields.object("formatter")
       let environment: Named? = fields.object("environment")
       let header: Named? = fields.object("header")
       let all: [TelemetryPolicy.CustomTag?] = [
-        literal.map { .literal($0.value) }, formatter.map { .formatter($0.value) },
+        literal.map { .literal($0) }, formatter.map { .formatter($0.value) },
         environment.map { .environment(name: $0.name, defaultValue: $0.defaultValue) },
         header.map { .header(name: $0.name, defaultValue: $0.defaultValue) },
       ]
@@ -79,10 +70,6 @@ extension TelemetryPolicy {
         fields.error("", "a tag needs literal, environment, header or formatter")
       }
     }
-  }
-  private struct Value: FieldDecodable {
-    let value: String
-    init(_ fields: inout Fields) { value = fields.requiredString("value") }
   }
   private struct Formatter: FieldDecodable {
     let value: String

@@ -76,9 +76,7 @@ extension VirtualService.HTTPMatch: FieldDecodable {
     sourceLabels = fields.stringMap("sourceLabels")
     sourceNamespace = fields.string("sourceNamespace") ?? ""
     gateways = fields.strings("gateways")
-    if fields.has("statPrefix") {
-      fields.report.notEnforced(fields.path / "statPrefix", "metrics have Istio's standard names")
-    }
+    fields.note("statPrefix", "metrics have Istio's standard names")
   }
 }
 
@@ -107,7 +105,7 @@ extension VirtualService.TextMatch: FieldDecodable {
 extension VirtualService.Destination: FieldDecodable {
   init(_ fields: inout Fields) {
     host = fields.requiredString("host")
-    subset = fields.string("subset").flatMap { $0.isEmpty ? nil : $0 }
+    subset = fields.text("subset")
     port = (fields.object("port") as PortSelector?)?.number
   }
 }
@@ -183,8 +181,8 @@ extension VirtualService.Delegate: FieldDecodable {
 
 extension VirtualService.Rewrite: FieldDecodable {
   init(_ fields: inout Fields) {
-    uri = fields.string("uri").flatMap { $0.isEmpty ? nil : $0 }
-    authority = fields.string("authority").flatMap { $0.isEmpty ? nil : $0 }
+    uri = fields.text("uri")
+    authority = fields.text("authority")
     uriRegexRewrite = fields.object("uriRegexRewrite")
   }
 }
@@ -202,7 +200,7 @@ extension VirtualService.Retries: FieldDecodable {
   init(_ fields: inout Fields) {
     attempts = fields.int("attempts", in: Int(Int32.min)...Int(Int32.max)) ?? 0
     perTryTimeout = fields.duration("perTryTimeout", min: .zero)
-    retryOn = fields.string("retryOn").flatMap { $0.isEmpty ? nil : $0 }
+    retryOn = fields.text("retryOn")
     let written = fields.bool("retryRemoteLocalities")
     retryRemoteLocalities = written ?? false
     writesRemoteLocalities = written != nil
@@ -323,7 +321,7 @@ extension VirtualService.TCPRoute: FieldDecodable {
 extension VirtualService.ConnectionConditions: FieldDecodable {
   init(_ fields: inout Fields) {
     self.init(shared: &fields)
-    if fields.has("sourceSubnet") { fields.report.notEnforced(fields.path / "sourceSubnet", "it does not restrict the match") }
+    fields.note("sourceSubnet", "it does not restrict the match")
   }
 
   fileprivate init(shared fields: inout Fields) {

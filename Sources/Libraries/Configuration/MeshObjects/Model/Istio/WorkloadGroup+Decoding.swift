@@ -33,8 +33,10 @@ extension WorkloadGroup.Probe: FieldDecodable {
     successThreshold = fields.int("successThreshold", in: 0...Int(Int32.max)) ?? 1
     failureThreshold = fields.int("failureThreshold", in: 0...Int(Int32.max)) ?? 3
     let checks: [WorkloadGroup.Check?] = [
-      (fields.object("httpGet") as HTTPGet?)?.check, (fields.object("tcpSocket") as Socket?)?.check,
-      (fields.object("exec") as Exec?)?.check, (fields.object("grpc") as GRPC?)?.check,
+      fields.object("httpGet", Self.httpGet),
+      fields.object("tcpSocket") { .tcp(host: $0.string("host") ?? "", port: $0.requiredPort("port")) },
+      fields.object("exec", Self.exec),
+      fields.object("grpc") { .grpc(port: $0.requiredPort("port"), service: $0.string("service") ?? "") },
     ]
     let written = checks.compactMap { $0 }
     check = written.first ?? .command([])
@@ -45,35 +47,17 @@ extension WorkloadGroup.Probe: FieldDecodable {
     }
   }
 
-  private struct HTTPGet: FieldDecodable {
-    let check: WorkloadGroup.Check
-    init(_ fields: inout Fields) {
-      let scheme = fields.string("scheme") ?? ""
-      if !["", "HTTP", "HTTPS"].contains(scheme) { fields.error("scheme", "must be HTTP or HTTPS") }
-      check = .http(
-        path: fields.string("path") ?? "/", port: fields.requiredPort("port"), host: fields.string("host") ?? "",
-        isHTTPS: scheme == "HTTPS", headers: fields.list("httpHeaders"))
-    }
+  private static func httpGet(_ fields: inout Fields) -> WorkloadGroup.Check {
+    let scheme = fields.string("scheme") ?? ""
+    if !["", "HTTP", "HTTPS"].contains(scheme) { fields.error("scheme", "must be HTTP or HTTPS") }
+    return .http(
+      path: fields.string("path") ?? "/", port: fields.requiredPort("port"), host: fields.string("host") ?? "",
+      isHTTPS: scheme == "HTTPS", headers: fields.list("httpHeaders"))
   }
-  private struct Socket: FieldDecodable {
-    let check: WorkloadGroup.Check
-    init(_ fields: inout Fields) {
-      check = .tcp(host: fields.string("host") ?? "", port: fields.requiredPort("port"))
-    }
-  }
-  private struct Exec: FieldDecodable {
-    let check: WorkloadGroup.Check
-    init(_ fields: inout Fields) {
-      let command = fields.filledStrings("command")
-      if command.isEmpty && !fields.report.hasErrors { fields.error("command", "required") }
-      check = .command(command)
-    }
-  }
-  private struct GRPC: FieldDecodable {
-    let check: WorkloadGroup.Check
-    init(_ fields: inout Fields) {
-      check = .grpc(port: fields.requiredPort("port"), service: fields.string("service") ?? "")
-    }
+  private static func exec(_ fields: inout Fields) -> WorkloadGroup.Check {
+    let command = fields.filledStrings("command")
+    if command.isEmpty && !fields.report.hasErrors { fields.error("command", "required") }
+    return .command(command)
   }
 }
 

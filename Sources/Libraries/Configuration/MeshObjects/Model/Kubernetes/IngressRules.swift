@@ -58,13 +58,11 @@ package struct IngressRules {
     for (index, host) in hosts.enumerated() {
       guard let entry = found[host] else { continue }
       // Stable: of routes alike the oldest Ingress's comes first.
-      let sorted = entry.routes.enumerated().sorted { a, b in
-        a.element.comesBefore(b.element) || !b.element.comesBefore(a.element) && a.offset < b.offset
-      }
+      let sorted = entry.routes.sorted { $0.comesBefore($1) }
       let key = ObjectKey(
         kind: .virtualService, namespace: entry.first.key.namespace, name: Self.name(entry.first.key.name, "\(index)"))
       let service = VirtualService(
-        hosts: [host], gateways: entry.gateways, http: sorted.map(\.element.rule), tls: [], tcp: [], exportTo: [])
+        hosts: [host], gateways: entry.gateways, http: sorted.map(\.rule), tls: [], tcp: [], exportTo: [])
       result.append(made(key, .virtualService(service), created: oldest))
     }
     return result
@@ -160,13 +158,8 @@ package struct IngressRules {
   private static func rule(
     _ match: [VirtualService.HTTPMatch], to destination: VirtualService.Destination
   ) -> VirtualService.HTTPRoute {
-    let nothing = VirtualService.Headers.Operations(set: [:], add: [:], remove: [])
-    let headers = VirtualService.Headers(request: nothing, response: nothing)
-    return VirtualService.HTTPRoute(
-      name: "", match: match,
-      route: [VirtualService.HTTPDestination(destination: destination, weight: 100, headers: headers)], redirect: nil,
-      directResponse: nil, delegate: nil, rewrite: nil, timeout: nil, retries: nil, fault: nil, mirrors: [], corsPolicy: nil,
-      headers: headers)
+    let route = VirtualService.HTTPDestination(destination: destination, weight: 100, headers: .none)
+    return VirtualService.HTTPRoute(name: "", match: match, route: [route], mirrors: [], headers: .none)
   }
 }
 

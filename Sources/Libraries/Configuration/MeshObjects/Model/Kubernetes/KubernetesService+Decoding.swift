@@ -57,13 +57,8 @@ private enum SessionAffinity: String, CaseIterable {
 private struct SessionAffinityConfig: FieldDecodable {
   var hasTimeout = false
   init(_ fields: inout Fields) {
-    let client: ClientIP? = fields.object("clientIP")
-    hasTimeout = client?.timeout != nil
+    hasTimeout = fields.object("clientIP") { $0.int("timeoutSeconds", in: 1...86_400) } != nil
     fields.ignoreUnread()
-  }
-  private struct ClientIP: FieldDecodable {
-    let timeout: Int?
-    init(_ fields: inout Fields) { timeout = fields.int("timeoutSeconds", in: 1...86_400) }
   }
 }
 

@@ -73,7 +73,7 @@ package struct SecretUses: Sendable {
   /// The Secrets that every workload of a namespace uses, whatever its labels: those of plug-ins for the whole namespace.
   package func secrets(ofAllIn namespace: String) -> [ObjectKey] {
     objects.compactMap { stored -> ObjectKey? in
-      guard stored.key.namespace == namespace, case .proxyExtension(let plugin) = stored.object.spec, !plugin.selects,
+      guard stored.key.namespace == namespace, case .proxyExtension(let plugin) = stored.object.spec, !plugin.target.isChosen,
         let name = plugin.pullSecret
       else { return nil }
       return ObjectKey(kind: .secret, namespace: namespace, name: name)
@@ -105,12 +105,10 @@ package struct SecretUses: Sendable {
     case .destinationRule(let rule):
       guard rule.workloadSelector.map({ isOfNamespace && Labels.match($0, workload.labels) }) ?? workload.isGateway
       else { return [] }
-      let policies = ([rule.trafficPolicy] + rule.subsets.map(\.trafficPolicy)).compactMap(\.self)
-      let blocks = policies.flatMap { [$0.blocks] + $0.portLevelSettings.map(\.blocks) }
-      return blocks.compactMap { $0.tls?.credentialName }.flatMap(credential)
+      return rule.allBlocks.compactMap { $0.tls?.credentialName }.flatMap(credential)
     case .proxyExtension(let plugin):
       // Plug-ins of every namespace may select the default gateway.
-      let isAtDefaultGateway = plugin.selects && workload.isGateway && GatewayLabels.isDefault(workload.labels)
+      let isAtDefaultGateway = plugin.target.isChosen && workload.isGateway && GatewayLabels.isDefault(workload.labels)
       guard let name = plugin.pullSecret, isOfNamespace || isAtDefaultGateway,
         Labels.match(plugin.target.matchLabels ?? [:], workload.labels)
       else { return [] }
@@ -118,10 +116,6 @@ package struct SecretUses: Sendable {
     default: return []
     }
   }
-}
-
-extension ProxyExtension {
-  fileprivate var selects: Bool { target.matchLabels?.isEmpty == false || !target.references.isEmpty }
 }
 
 extension Secret {

@@ -2,14 +2,6 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// `envoyExtAuthzGrpc` of an extension provider.
-struct GRPCAuthorizer: FieldDecodable {
-  let authorizer: ExternalAuthorizer
-  init(_ fields: inout Fields) {
-    authorizer = ExternalAuthorizer(&fields, .grpc)
-  }
-}
-
 /// `envoyExtAuthzHttp` of an extension provider.
 struct HTTPAuthorizer: FieldDecodable {
   let authorizer: ExternalAuthorizer
@@ -56,7 +48,7 @@ struct HTTPAuthorizer: FieldDecodable {
 }
 
 extension ExternalAuthorizer {
-  fileprivate init(_ fields: inout Fields, _ form: Form) {
+  init(_ fields: inout Fields, _ form: Form) {
     self.init(service: fields.calledService(), form: form)
     timeout = fields.duration("timeout") ?? timeout
     failsOpen = fields.bool("failOpen") ?? false
@@ -67,17 +59,12 @@ extension ExternalAuthorizer {
         fields.error("statusOnError", "'\(status.prefix(20))' is no HTTP status", hint: "write one in quotes, such as \"503\"")
       }
     }
-    body = (fields.object("includeRequestBodyInCheck") as BodyFields?)?.body
+    body = fields.object("includeRequestBodyInCheck") { body in
+      Body(
+        bytesMax: body.requiredInt("maxRequestBytes", in: 1...ConfigLimits.heldBodyBytesMax) ?? 1,
+        allowsPart: body.bool("allowPartialMessage") ?? false, isPackedAsBytes: body.bool("packAsBytes") ?? false)
+    }
     clearsRoute = fields.bool("clearRouteCache") ?? false
-  }
-}
-
-private struct BodyFields: FieldDecodable {
-  let body: ExternalAuthorizer.Body
-  init(_ fields: inout Fields) {
-    body = ExternalAuthorizer.Body(
-      bytesMax: fields.requiredInt("maxRequestBytes", in: 1...ConfigLimits.heldBodyBytesMax) ?? 1,
-      allowsPart: fields.bool("allowPartialMessage") ?? false, isPackedAsBytes: fields.bool("packAsBytes") ?? false)
   }
 }
 

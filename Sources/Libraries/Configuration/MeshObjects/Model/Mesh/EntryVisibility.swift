@@ -17,10 +17,7 @@ struct EntryVisibility: FieldDecodable {
   private struct Policy: FieldDecodable {
     init(_ fields: inout Fields) {
       _ = fields.name("visibility") as Visibility?
-      _ = fields.list("matchingRules") as [Rule]
+      _ = fields.list("matchingRules") { $0.required("namespaceSelector") as GatewayAPI.Selector? }
     }
-  }
-  private struct Rule: FieldDecodable {
-    init(_ fields: inout Fields) { _ = fields.required("namespaceSelector") as GatewayAPI.Selector? }
   }
 }

@@ -16,8 +16,8 @@ struct ExtensionProvider: FieldDecodable {
     name = fields.requiredString("name")
     let written = Self.kinds.filter { fields.has($0) }
     let byHTTP: HTTPAuthorizer? = fields.object("envoyExtAuthzHttp")
-    let byGRPC: GRPCAuthorizer? = fields.object("envoyExtAuthzGrpc")
-    authorizer = byHTTP?.authorizer ?? byGRPC?.authorizer
+    let byGRPC = fields.object("envoyExtAuthzGrpc") { ExternalAuthorizer(&$0, .grpc) }
+    authorizer = byHTTP?.authorizer ?? byGRPC
     telemetry = Self.telemetry(written.first ?? "", &fields)
     if written.count != 1 && !fields.report.hasErrors {
       fields.error("", "a provider has exactly one of \(Self.kinds.joined(separator: ", "))")
@@ -27,10 +27,10 @@ struct ExtensionProvider: FieldDecodable {
   private static func telemetry(_ kind: String, _ fields: inout Fields) -> TelemetryDefaults.Provider {
     switch kind {
     case "prometheus": return .prometheus
-    case "envoyFileAccessLog": return (fields.object(kind) as FileLog?).map { .log($0.log) } ?? .other
-    case "envoyOtelAls": return (fields.object(kind) as RecordLog?).map { .log($0.log) } ?? .other
-    case "envoyHttpAls": return (fields.object(kind) as HTTPLogService?).map { .log($0.log) } ?? .other
-    case "envoyTcpAls": return (fields.object(kind) as TCPLogService?).map { .log($0.log) } ?? .other
+    case "envoyFileAccessLog": return fields.object(kind, fileLog).map { .log($0) } ?? .other
+    case "envoyOtelAls": return fields.object(kind, recordLog).map { .log($0) } ?? .other
+    case "envoyHttpAls": return fields.object(kind, httpLogService).map { .log($0) } ?? .other
+    case "envoyTcpAls": return fields.object(kind, tcpLogService).map { .log($0) } ?? .other
     case "opentelemetry": return (fields.object(kind) as OpenTelemetry?).map { .tracer($0.policy) } ?? .other
     case "zipkin": return (fields.object(kind) as Zipkin?).map { .tracer($0.policy) } ?? .other
     case "envoyExtAuthzHttp", "envoyExtAuthzGrpc", "": return .other
@@ -42,20 +42,17 @@ struct ExtensionProvider: FieldDecodable {
 
   // MARK: Logs
 
-  private struct FileLog: FieldDecodable {
-    let log: RequestLog
-    init(_ fields: inout Fields) {
-      let path = fields.requiredString("path")
-      fields.checkLogFile(path, "path")
-      let written: LogFormat? = fields.object("logFormat")
-      if written?.text != nil && written?.labels != nil {
-        fields.report.error(fields.path / "logFormat", "text and labels exclude each other")
-      }
-      var format = written?.labels ?? written?.text ?? .text
-      format.omitsMissing = fields.bool("omitEmptyValues") ?? false
-      log = RequestLog(.file(path), format: format)
-      fields.noteFilterState()
+  private static func fileLog(_ fields: inout Fields) -> RequestLog {
+    let path = fields.requiredString("path")
+    fields.checkLogFile(path, "path")
+    let written: LogFormat? = fields.object("logFormat")
+    if written?.text != nil && written?.labels != nil {
+      fields.report.error(fields.path / "logFormat", "text and labels exclude each other")
     }
+    var format = written?.labels ?? written?.text ?? .text
+    format.omitsMissing = fields.bool("omitEmptyValues") ?? false
+    fields.noteFilterState()
+    return RequestLog(.file(path), format: format)
   }
 
   private struct LogFormat: FieldDecodable {
@@ -75,38 +72,29 @@ struct ExtensionProvider: FieldDecodable {
     }
   }
 
-  private struct RecordLog: FieldDecodable {
-    let log: RequestLog
-    init(_ fields: inout Fields) {
-      var receiver = TelemetryReceiver(fields.calledService(), .otlpGRPC)
-      receiver.logName = fields.text("logName") ?? "otel_envoy_accesslog"
-      let format: LogFormat? = fields.object("logFormat")
-      receiver.labels = format?.labels
-      log = RequestLog(.service(receiver), format: format?.text ?? .text)
-    }
+  private static func recordLog(_ fields: inout Fields) -> RequestLog {
+    var receiver = TelemetryReceiver(fields.calledService(), .otlpGRPC)
+    receiver.logName = fields.text("logName") ?? "otel_envoy_accesslog"
+    let format: LogFormat? = fields.object("logFormat")
+    receiver.labels = format?.labels
+    return RequestLog(.service(receiver), format: format?.text ?? .text)
   }
 
-  private struct HTTPLogService: FieldDecodable {
-    let log: RequestLog
-    init(_ fields: inout Fields) {
-      var receiver = TelemetryReceiver(fields.calledService(), .accessLog(isTCP: false))
-      receiver.logName = fields.text("logName") ?? "http_envoy_accesslog"
-      receiver.loggedFields.request = fields.loggedFields("additionalRequestHeadersToLog")
-      receiver.loggedFields.response = fields.loggedFields("additionalResponseHeadersToLog")
-      receiver.loggedFields.trailers = fields.loggedFields("additionalResponseTrailersToLog")
-      fields.noteFilterState()
-      log = RequestLog(.service(receiver), format: .text)
-    }
+  private static func httpLogService(_ fields: inout Fields) -> RequestLog {
+    var receiver = TelemetryReceiver(fields.calledService(), .accessLog(isTCP: false))
+    receiver.logName = fields.text("logName") ?? "http_envoy_accesslog"
+    receiver.loggedFields.request = fields.loggedFields("additionalRequestHeadersToLog")
+    receiver.loggedFields.response = fields.loggedFields("additionalResponseHeadersToLog")
+    receiver.loggedFields.trailers = fields.loggedFields("additionalResponseTrailersToLog")
+    fields.noteFilterState()
+    return RequestLog(.service(receiver), format: .text)
   }
 
-  private struct TCPLogService: FieldDecodable {
-    let log: RequestLog
-    init(_ fields: inout Fields) {
-      var receiver = TelemetryReceiver(fields.calledService(), .accessLog(isTCP: true))
-      receiver.logName = fields.text("logName") ?? "tcp_envoy_accesslog"
-      fields.noteFilterState()
-      log = RequestLog(.service(receiver), format: .text)
-    }
+  private static func tcpLogService(_ fields: inout Fields) -> RequestLog {
+    var receiver = TelemetryReceiver(fields.calledService(), .accessLog(isTCP: true))
+    receiver.logName = fields.text("logName") ?? "tcp_envoy_accesslog"
+    fields.noteFilterState()
+    return RequestLog(.service(receiver), format: .text)
   }
 
   // MARK: Traces
@@ -125,10 +113,7 @@ struct ExtensionProvider: FieldDecodable {
       var policy = TracingPolicy(receiver: receiver)
       policy.urlBytesMax = fields.tagLength() ?? policy.urlBytesMax
       self.policy = policy
-      if fields.has("dynatraceSampler") {
-        fields.report.notEnforced(
-          fields.path / "dynatraceSampler", "randomSamplingPercentage of a Telemetry says what is traced")
-      }
+      fields.note("dynatraceSampler", "randomSamplingPercentage of a Telemetry says what is traced")
       if fields.string("serviceAttributeEnrichment") == "OTEL_SEMANTIC_CONVENTIONS" {
         fields.report.notEnforced(
           fields.path / "serviceAttributeEnrichment", "services are named by their canonical name")
@@ -140,7 +125,7 @@ struct ExtensionProvider: FieldDecodable {
     let readsEnvironment: Bool
     init(_ fields: inout Fields) {
       readsEnvironment = fields.has("environment")
-      if fields.has("dynatrace") { fields.report.notEnforced(fields.path / "dynatrace", "Dynatrace's files are not read") }
+      fields.note("dynatrace", "Dynatrace's files are not read")
     }
   }
 
@@ -206,8 +191,7 @@ private struct SentHeader: FieldDecodable {
 
 extension Fields {
   fileprivate mutating func noteFilterState() {
-    let name = "filterStateObjectsToLog"
-    if has(name) { report.notEnforced(path / name, "there is no filter state to log") }
+    note("filterStateObjectsToLog", "there is no filter state to log")
   }
 
   fileprivate mutating func sentHeaders(_ name: String) -> [TelemetryReceiver.Header] {
@@ -221,8 +205,7 @@ extension Fields {
 
   fileprivate mutating func urlPath(_ name: String) -> String? {
     guard let path = text(name) else { return nil }
-    let isGood = path.utf8.first == 0x2F && path.utf8.allSatisfy { (0x21..<0x7F).contains($0) && $0 != 0x23 }
-    if !isGood { error(name, "must be a path that begins with a slash") }
+    if !ExternalAuthorizer.HTTPForm.isPathPrefix(path) { error(name, "must be a path that begins with a slash") }
     return path
   }
 

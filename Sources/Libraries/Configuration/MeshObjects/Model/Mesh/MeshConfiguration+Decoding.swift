@@ -14,11 +14,15 @@ extension MeshConfiguration: FieldDecodable {
     upgradesHTTP1 = (fields.name("h2UpgradePolicy") as UpgradePolicy?).map { $0 == .upgrade }
     protocolDetectionTimeout = fields.duration("protocolDetectionTimeout", min: .zero).flatMap { $0 > .zero ? $0 : nil }
     dnsRefreshRate = fields.duration("dnsRefreshRate")
-    callsLocalhost = (fields.object("inboundTrafficPolicy") as Inbound?)?.mode == .localhost
-    pathNormalization = (fields.object("pathNormalization") as Normalization?)?.mode
+    callsLocalhost = fields.object("inboundTrafficPolicy") { $0.name("mode") } == InboundMode.localhost
+    pathNormalization = fields.object("pathNormalization") { $0.name("normalization") }
     httpRetry = fields.object("defaultHttpRetryPolicy")
     inboundRetry = fields.object("defaultInboundHttpRetryPolicy")
-    trafficPolicy = (fields.object("defaultTrafficPolicy") as TrafficPolicy?)?.blocks
+    trafficPolicy = fields.object("defaultTrafficPolicy") { policy in
+      DestinationRule.Blocks(
+        loadBalancer: nil, connectionPool: policy.object("connectionPool"), outlierDetection: policy.object("outlierDetection"),
+        tls: nil)
+    }
     locality = fields.object("localityLbSetting")
     serviceExportTo = fields.strings("defaultServiceExportTo")
     virtualServiceExportTo = fields.strings("defaultVirtualServiceExportTo")
@@ -95,9 +99,7 @@ extension MeshConfiguration: FieldDecodable {
 
   /// Fields that exist and that nothing here acts on, with what becomes of what they ask for.
   private mutating func noteOthers(_ fields: inout Fields) {
-    for (name, consequence) in Self.unread where fields.has(name) {
-      fields.report.notEnforced(fields.path / name, consequence)
-    }
+    for (name, consequence) in Self.unread { fields.note(name, consequence) }
     for (name, usual, consequence) in Self.ofIngresses {
       // Of any type: YAML reads the mode OFF as false.
       guard let node = fields.value(name), !usual.contains(DocumentTree(node).text ?? "") else { continue }
@@ -143,34 +145,16 @@ extension MeshConfiguration: FieldDecodable {
           fields.path / "tls",
           "requests to hosts that nobody defines go as they come; a ServiceEntry and a DestinationRule give one TLS")
       }
-      if fields.has("egressProxy") {
-        fields.report.notEnforced(fields.path / "egressProxy", "requests go to their own destination")
-      }
+      fields.note("egressProxy", "requests go to their own destination")
     }
   }
-  private struct Inbound: FieldDecodable {
-    enum Mode: String, CaseIterable {
-      case passthrough = "PASSTHROUGH"
-      case localhost = "LOCALHOST"
-    }
-    let mode: Mode?
-    init(_ fields: inout Fields) { mode = fields.name("mode") }
+  private enum InboundMode: String, CaseIterable {
+    case passthrough = "PASSTHROUGH"
+    case localhost = "LOCALHOST"
   }
   private enum UpgradePolicy: String, CaseIterable {
     case never = "DO_NOT_UPGRADE"
     case upgrade = "UPGRADE"
-  }
-  private struct Normalization: FieldDecodable {
-    let mode: PathNormalizationMode?
-    init(_ fields: inout Fields) { mode = fields.name("normalization") }
-  }
-  private struct TrafficPolicy: FieldDecodable {
-    let blocks: DestinationRule.Blocks
-    init(_ fields: inout Fields) {
-      blocks = DestinationRule.Blocks(
-        loadBalancer: nil, connectionPool: fields.object("connectionPool"),
-        outlierDetection: fields.object("outlierDetection"), tls: nil)
-    }
   }
   /// Between workloads there is TLS 1.3 only, whose cipher suites are not configured (Envoy, `cipher_suites`): that is at
   /// least what any `minProtocolVersion` asks for.
@@ -219,10 +203,11 @@ extension TLSDefaults: FieldDecodable {
 extension ProxyDefaults: FieldDecodable {
   init(_ fields: inout Fields) {
     self.init()
-    let topology: Topology? = fields.object("gatewayTopology")
-    trustedProxies = topology?.trustedProxies
-    gatewayClientCertificate = topology?.clientCertificate
-    expectsProxyProtocol = topology?.expectsProxyProtocol ?? false
+    fields.object("gatewayTopology") { topology in
+      trustedProxies = topology.int("numTrustedProxies", in: 0...100)
+      gatewayClientCertificate = topology.name("forwardClientCertDetails")
+      expectsProxyProtocol = topology.has("proxyProtocol")
+    }
     headers = fields.object("proxyHeaders") ?? .init()
     terminationDrain = fields.duration("terminationDrainDuration", min: .zero)
     drain = fields.duration("drainDuration", min: .zero)
@@ -259,16 +244,6 @@ extension ProxyDefaults: FieldDecodable {
     }
   }
 
-  private struct Topology: FieldDecodable {
-    let trustedProxies: Int?
-    let clientCertificate: ForwardedClientCertificate?
-    let expectsProxyProtocol: Bool
-    init(_ fields: inout Fields) {
-      trustedProxies = fields.int("numTrustedProxies", in: 0...100)
-      clientCertificate = fields.name("forwardClientCertDetails")
-      expectsProxyProtocol = fields.has("proxyProtocol")
-    }
-  }
 }
 
 extension ProxyDefaults.Headers: FieldDecodable {
@@ -285,8 +260,8 @@ extension ProxyDefaults.Headers: FieldDecodable {
     preservesCase = fields.bool("preserveHttp1HeaderCase") ?? false
     // Workloads tell each other who they are by certificate; there are no such headers to leave out.
     fields.ignore("metadataExchangeHeaders")
-    tellsHost = (fields.object("xForwardedHost") as Toggle?)?.isEnabled ?? false
-    tellsPort = (fields.object("xForwardedPort") as Toggle?)?.isEnabled ?? false
+    tellsHost = fields.object("xForwardedHost") { $0.bool("enabled") } ?? false
+    tellsPort = fields.object("xForwardedPort") { $0.bool("enabled") } ?? false
   }
 
   private struct Switch: FieldDecodable {
@@ -297,10 +272,6 @@ extension ProxyDefaults.Headers: FieldDecodable {
       value = fields.text("value")
       if let value, HeaderValueForm.hasControls(value) { fields.error("value", "the value has control characters") }
     }
-  }
-  private struct Toggle: FieldDecodable {
-    let isEnabled: Bool
-    init(_ fields: inout Fields) { isEnabled = fields.bool("enabled") ?? false }
   }
 }
 

@@ -92,13 +92,10 @@ extension TelemetryDefaults.Tracer: FieldDecodable {
     tags = TelemetryPolicy.customTags(&fields)
     urlBytesMax = fields.int("maxPathTagLength", in: 0...Int(Int32.max)).flatMap { $0 > 0 ? $0 : nil }
     byDefault = (fields.object("zipkin") as Zipkin?)?.policy
-    for name in ["lightstep", "datadog", "stackdriver", "openCensusAgent"] where fields.has(name) {
-      fields.report.notEnforced(
-        fields.path / name, "no spans are sent to this kind of service; use a provider of kind opentelemetry")
+    for name in ["lightstep", "datadog", "stackdriver", "openCensusAgent"] {
+      fields.note(name, "no spans are sent to this kind of service; use a provider of kind opentelemetry")
     }
-    if fields.has("tlsSettings") {
-      fields.report.notEnforced(fields.path / "tlsSettings", "a DestinationRule of the service says how it is called")
-    }
+    fields.note("tlsSettings", "a DestinationRule of the service says how it is called")
   }
 
   private struct Zipkin: FieldDecodable {

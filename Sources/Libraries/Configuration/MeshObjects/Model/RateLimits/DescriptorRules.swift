@@ -14,11 +14,9 @@ private enum DescriptorRules {
     init(_ fields: inout Fields) {
       let actions: [Action] = fields.list("actions")
       let stage = fields.int("stage", in: 0...10) ?? 0
-      if fields.has("limit") {
-        fields.report.notEnforced(fields.path / "limit", "nothing here writes the metadata that would override the limit")
-      }
+      fields.note("limit", "nothing here writes the metadata that would override the limit")
       let addend = fields.spelling("hits_addend")
-      if fields.has(addend) { fields.report.notEnforced(fields.path / addend, "each request counts once") }
+      fields.note(addend, "each request counts once")
       let late = fields.spelling("apply_on_stream_done")
       if fields.bool(late) == true { fields.report.notEnforced(fields.path / late, "requests are counted when they come") }
       // Runtime keys, which are off unless a runtime says otherwise.
@@ -35,13 +33,13 @@ private enum DescriptorRules {
 
     init(_ fields: inout Fields) {
       let parsers: [(name: String, parse: (inout Fields, String) -> RateLimitAction?)] = [
-        ("request_headers", { ($0.object($1) as RequestHeaders?)?.action }),
-        ("remote_address", { ($0.object($1) as Empty?).map { _ in .remoteAddress } }),
-        ("generic_key", { ($0.object($1) as GenericKey?)?.action }),
+        ("request_headers", { $0.object($1, DescriptorRules.requestHeaders) }),
+        ("remote_address", { $0.object($1) { _ in .remoteAddress } }),
+        ("generic_key", { $0.object($1, DescriptorRules.genericKey) }),
         ("header_value_match", { ($0.object($1) as HeaderValueMatch?)?.action }),
-        ("destination_cluster", { ($0.object($1) as Empty?).map { _ in .destinationCluster } }),
-        ("source_cluster", { ($0.object($1) as Empty?).map { _ in .sourceCluster } }),
-        ("masked_remote_address", { ($0.object($1) as MaskedAddress?)?.action }),
+        ("destination_cluster", { $0.object($1) { _ in .destinationCluster } }),
+        ("source_cluster", { $0.object($1) { _ in .sourceCluster } }),
+        ("masked_remote_address", { $0.object($1, DescriptorRules.maskedAddress) }),
         ("metadata", { $0.message($1) { $0.metadataAction() } }),
         ("dynamic_metadata", { $0.message($1) { $0.metadataAction() } }),
         ("query_parameters", { $0.message($1) { $0.queryAction() } }),
@@ -66,36 +64,23 @@ private enum DescriptorRules {
     private static let others = ["query_parameter_value_match"]
   }
 
-  private struct Empty: FieldDecodable {
-    init(_ fields: inout Fields) {}
+  private static func requestHeaders(_ fields: inout Fields) -> RateLimitAction {
+    let name = fields.requiredString(fields.spelling("header_name")).lowercased()
+    let key = fields.requiredString(fields.spelling("descriptor_key"))
+    return .requestHeader(
+      name: Array(name.utf8), key: Array(key.utf8), skipIfAbsent: fields.bool(fields.spelling("skip_if_absent")) ?? false)
   }
 
-  private struct RequestHeaders: FieldDecodable {
-    let action: RateLimitAction
-    init(_ fields: inout Fields) {
-      let name = fields.requiredString(fields.spelling("header_name")).lowercased()
-      let key = fields.requiredString(fields.spelling("descriptor_key"))
-      action = .requestHeader(
-        name: Array(name.utf8), key: Array(key.utf8), skipIfAbsent: fields.bool(fields.spelling("skip_if_absent")) ?? false)
-    }
+  private static func genericKey(_ fields: inout Fields) -> RateLimitAction {
+    let value = fields.requiredString(fields.spelling("descriptor_value"))
+    return .genericKey(
+      key: Array((fields.string(fields.spelling("descriptor_key")) ?? "generic_key").utf8), value: Array(value.utf8))
   }
 
-  private struct GenericKey: FieldDecodable {
-    let action: RateLimitAction
-    init(_ fields: inout Fields) {
-      let value = fields.requiredString(fields.spelling("descriptor_value"))
-      action = .genericKey(
-        key: Array((fields.string(fields.spelling("descriptor_key")) ?? "generic_key").utf8), value: Array(value.utf8))
-    }
-  }
-
-  private struct MaskedAddress: FieldDecodable {
-    let action: RateLimitAction
-    init(_ fields: inout Fields) {
-      action = .maskedRemoteAddress(
-        ipv4Bits: fields.int(fields.spelling("v4_prefix_mask_len"), in: 0...32) ?? 32,
-        ipv6Bits: fields.int(fields.spelling("v6_prefix_mask_len"), in: 0...128) ?? 128)
-    }
+  private static func maskedAddress(_ fields: inout Fields) -> RateLimitAction {
+    .maskedRemoteAddress(
+      ipv4Bits: fields.int(fields.spelling("v4_prefix_mask_len"), in: 0...32) ?? 32,
+      ipv6Bits: fields.int(fields.spelling("v6_prefix_mask_len"), in: 0...128) ?? 128)
   }
 
   private struct HeaderValueMatch: FieldDecodable {

@@ -86,10 +86,6 @@ public enum RateLimitConfiguration {
   }
 
   private struct Limit: FieldDecodable {
-    private struct Replaced: FieldDecodable {
-      let name: String
-      init(_ fields: inout Fields) { name = fields.requiredString("name") }
-    }
 
     private(set) var limit: RateLimit?
     init(_ fields: inout Fields) {
@@ -98,17 +94,17 @@ public enum RateLimitConfiguration {
       let written = fields.string("unit")?.lowercased()
       let unit = written.flatMap { RateLimit.Unit(rawValue: $0) }
       let name = fields.string("name") ?? ""
-      let replaces: [Replaced] = fields.list("replaces")
+      let replaces = fields.list("replaces") { $0.requiredString("name") }
       if isUnlimited && unit != nil { fields.error("unit", "has no place beside 'unlimited'") }
       if !isUnlimited && unit == nil {
         let units = RateLimit.Unit.allCases.map(\.rawValue).joined(separator: ", ")
         fields.error("unit", written.map { "'\($0.prefix(60))' is not one of \(units)" } ?? "required: one of \(units)")
       }
-      if !name.isEmpty && replaces.contains(where: { $0.name == name }) {
+      if !name.isEmpty && replaces.contains(name) {
         fields.error("replaces", "a limit does not replace itself")
       }
       limit = RateLimit(
-        requests: isUnlimited ? nil : UInt32(requests ?? 0), unit: unit ?? .second, name: name, replaces: replaces.map(\.name))
+        requests: isUnlimited ? nil : UInt32(requests ?? 0), unit: unit ?? .second, name: name, replaces: replaces)
     }
   }
 }
