@@ -15,20 +15,14 @@ import Testing
   @Test func `names and numbers arrive as they were`() throws {
     let names = ["reviews", "", #"a "b" \ <script>"#, "שירות", "line\nbreak\u{7}"]
     let numbers = [0, 5, 0.123456, 1234.5, 48.27, 3_000_000, .infinity, .nan, 1e-12]
-    let answer = DashboardTable.answer(
-      shape: 7,
-      [
-        ("names", { table in for name in names { table.list { $0.text(name) } } }),
-        (
-          "numbers",
-          { table in
-            table.list { row in for number in numbers { row.number(number) } }
-            table.list { $0.number(nil) }
-            table.list { _ in }
-          }
-        ),
-      ])
-    let read = try JSONDecoder().decode(Answer.self, from: Data(answer.body))
+    var table = DashboardTable(shape: 7)
+    table.list(named: "names") { table in for name in names { table.list { $0.text(name) } } }
+    table.list(named: "numbers") { table in
+      table.list { row in for number in numbers { row.number(number) } }
+      table.list { $0.number(nil) }
+      table.list { _ in }
+    }
+    let read = try JSONDecoder().decode(Answer.self, from: Data(table.response.body))
     #expect(read.shape == 7 && read.names == names.map { [$0] })
     #expect(read.numbers == [[0, 5, 0.123, 1235, 48.3, 3_000_000, 0, 0, 0], [nil], []])
   }

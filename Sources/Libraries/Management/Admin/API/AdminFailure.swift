@@ -31,6 +31,8 @@ public struct AdminFailure: Codable, Sendable, Error, CustomStringConvertible {
 }
 
 extension AdminFailure {
+  static func invalid(_ message: String) -> AdminFailure { AdminFailure(code: .invalid, message: message) }
+
   init(_ error: any Error) {
     self =
       switch error {

@@ -66,8 +66,8 @@ struct AnalysisSource {
     apiVersion: v1
     kind: Pod
     metadata:
-      name: \(quoted("\(workload.name).\(workload.node)"))
-      namespace: \(quoted(workload.namespace))
+      name: \(JSONText.quoted("\(workload.name).\(workload.node)"))
+      namespace: \(JSONText.quoted(workload.namespace))
       labels: \(mapping(workload.labels))
 
     """
@@ -77,7 +77,7 @@ struct AnalysisSource {
   private func document(of service: Service, imported: Set<String>) -> String {
     let ports = service.ports.map { port in
       let name = port.name.isEmpty ? "\(port.protocol)-\(port.number)" : port.name
-      return "{port: \(port.number), name: \(Self.quoted(name))}"
+      return "{port: \(port.number), name: \(JSONText.quoted(name))}"
     }
     let isImport: Bool = service.origin == .serviceImport && service.host.hasSuffix(ExportedService.suffix)
     let status: String =
@@ -85,15 +85,14 @@ struct AnalysisSource {
     return """
       apiVersion: \(isImport ? "multicluster.x-k8s.io/v1beta1" : "v1")
       kind: \(isImport ? "ServiceImport" : "Service")
-      metadata: {name: \(Self.quoted(service.name)), namespace: \(Self.quoted(service.namespace))}
+      metadata: {name: \(JSONText.quoted(service.name)), namespace: \(JSONText.quoted(service.namespace))}
       spec: {ports: [\(ports.joined(separator: ", "))]}
       \(isImport ? status : "")
       """
   }
 
   private static func mapping(_ labels: [String: String]) -> String {
-    "{\(labels.sorted { $0.key < $1.key }.map { "\(quoted($0.key)): \(quoted($0.value))" }.joined(separator: ", "))}"
+    "{\(labels.sorted { $0.key < $1.key }.map { "\(JSONText.quoted($0.key)): \(JSONText.quoted($0.value))" }.joined(separator: ", "))}"
   }
 
-  private static func quoted(_ text: String) -> String { JSONText.quoted(text) }
 }

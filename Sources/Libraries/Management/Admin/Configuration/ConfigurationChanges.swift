@@ -24,7 +24,7 @@ struct ConfigurationChanges {
   func delete(_ request: DeleteRequest) async throws -> ApplyReport {
     let names = try request.objects.map { text in
       let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
-      guard parts.count == 2 else { throw AdminFailure(code: .invalid, message: "'\(text)' is not KIND/NAME") }
+      guard parts.count == 2 else { throw AdminFailure.invalid("'\(text)' is not KIND/NAME") }
       return ConfigChange.ObjectName(kind: parts[0], namespace: request.namespace, name: parts[1])
     }
     return try await change(

@@ -13,8 +13,7 @@ struct ObjectFilter {
   init(_ query: QueryParameters) throws {
     for text in (query["kind"] ?? "").split(separator: ",") {
       guard let kind = ObjectKind(named: String(text)) else {
-        throw AdminFailure(
-          code: .invalid, message: "there is no kind '\(text)'; \(ObjectKind.hint(forUnknown: String(text)))")
+        throw AdminFailure.invalid("there is no kind '\(text)'; \(ObjectKind.hint(forUnknown: String(text)))")
       }
       kinds.insert(kind.rawValue)
     }

@@ -22,22 +22,9 @@ extension StoredObjectInfo {
     }
     bytes += ",\"creationIndex\":\(creationIndex),\"resourceVersion\":\(resourceVersion),\"enforced\":\(enforced)".utf8
     if let generation { bytes += ",\"generation\":\(generation)".utf8 }
-    if let addresses {
-      bytes += ",\"addresses\":[".utf8
-      for (index, address) in addresses.enumerated() {
-        if index > 0 { bytes.append(0x2C) }
-        JSONText.append(address, to: &bytes)
-      }
-      bytes.append(0x5D)
-    }
-    bytes += ",\"labels\":{".utf8
-    for (index, label) in labels.sorted(by: { $0.key < $1.key }).enumerated() {
-      if index > 0 { bytes.append(0x2C) }
-      JSONText.append(label.key, to: &bytes)
-      bytes.append(0x3A)
-      JSONText.append(label.value, to: &bytes)
-    }
-    bytes += "}}".utf8
+    if let addresses { bytes += ",\"addresses\":[\(addresses.map(JSONText.quoted).joined(separator: ","))]".utf8 }
+    let pairs = labels.sorted { $0.key < $1.key }.map { "\(JSONText.quoted($0.key)):\(JSONText.quoted($0.value))" }
+    bytes += ",\"labels\":{\(pairs.joined(separator: ","))}}".utf8
   }
 
   /// Reads a list; fields of later versions are passed over.

@@ -36,7 +36,7 @@ public struct DashboardServer: Sendable {
 
   /// The client is the author of the changes made on the page.
   func access(for client: AuditedClient?, isReadOnly: Bool) throws -> DashboardAccess {
-    guard let client else { throw AdminFailure(code: .invalid, message: "the page is opened through the admin socket only") }
+    guard let client else { throw AdminFailure.invalid("the page is opened through the admin socket only") }
     guard case .ip(let address, let port)? = node.state.dashboard.address else {
       throw AdminFailure(
         code: .unavailable, message: "node \(node.name) could not open a port for the page; its log says why")

@@ -45,8 +45,7 @@ struct ObjectDescriber {
       return description
     case "authorizationpolicy": return try await PolicyDescriber(node: node).describe(namespace: namespace, name)
     default:
-      throw AdminFailure(
-        code: .invalid, message: "say what to describe: service NAME, workload NAME or authorizationpolicy NAME")
+      throw AdminFailure.invalid("say what to describe: service NAME, workload NAME or authorizationpolicy NAME")
     }
   }
 

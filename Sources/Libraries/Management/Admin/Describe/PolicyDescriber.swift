@@ -10,9 +10,7 @@ struct PolicyDescriber {
   let node: NodeServices
 
   func describe(namespace: String, _ name: String) async throws -> DescriptionInfo {
-    let key = RecordKey(
-      group: ObjectKind.authorizationPolicy.group, kind: ObjectKind.authorizationPolicy.rawValue, namespace: namespace,
-      name: name)
+    let key = RecordKey(ObjectKey(kind: .authorizationPolicy, namespace: namespace, name: name))
     guard let stored = node.cluster.view.control.objects[key],
       let object = try? MeshObject.decode(canonical: stored.bytes, opening: node.cluster.secrets.open),
       case .authorizationPolicy(let policy) = object.spec

@@ -79,17 +79,28 @@ public struct NodeInspection: Sendable {
   /// With the live nodes that did not answer.
   func reachablePorts(ofAllNodes: Bool) async -> (ports: [ReachablePort], missing: [MissingNode]) {
     let others = node.cluster.view.members.filter { ofAllNodes && $0.state.isLive && $0.name != node.name }.map(\.name)
-    var (ports, missing) = (await ownReachablePorts(), [NodeName: String]())
-    let replies = await askAll(others) { other -> Result<[ReachablePort], AdminFailure> in
-      do { return .success(try await ask(other, .reachablePorts, [])) } catch { return .failure(AdminFailure(error)) }
+    let own = await ownReachablePorts()
+    let (found, missing) = await gather(from: others) { other -> [ReachablePort] in try await ask(other, .reachablePorts, []) }
+    let ports = own + others.flatMap { found[$0] ?? [] }
+    return (ports.sorted { ($0.node ?? "", $0.address) < ($1.node ?? "", $1.address) }, RequestSearch.list(missing))
+  }
+
+  /// Asks the nodes at once. `missing` says why a node gave no answer.
+  func gather<Answer: Sendable>(
+    from nodes: [NodeName], _ question: @escaping @Sendable (NodeName) async throws -> Answer
+  ) async -> (answers: [NodeName: Answer], missing: [NodeName: String]) {
+    let replies = await askAll(nodes) { other -> Result<Answer, AdminFailure> in
+      do { return .success(try await question(other)) } catch { return .failure(AdminFailure(error)) }
     }
+    var answers: [NodeName: Answer] = [:]
+    var missing: [NodeName: String] = [:]
     for reply in replies {
       switch reply.value {
-      case .success(let found): ports += found
+      case .success(let answer): answers[reply.key] = answer
       case .failure(let failure): missing[reply.key] = failure.message
       }
     }
-    return (ports.sorted { ($0.node ?? "", $0.address) < ($1.node ?? "", $1.address) }, RequestSearch.list(missing))
+    return (answers, missing)
   }
 
   private func ask<Answer: Codable>(

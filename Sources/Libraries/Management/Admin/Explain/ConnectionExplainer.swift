@@ -12,14 +12,11 @@ struct ConnectionExplainer {
 
   func explain(_ request: ExplainRequest, _ target: ExplainTarget, _ snapshot: MeshSnapshot) async throws -> ExplainAnswer {
     guard request.headers.isEmpty, request.token == nil else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "the mesh sees only a connection to \(target.host):\(target.port), not its headers or tokens: ask without them"
-      )
+      throw AdminFailure.invalid(
+        "the mesh sees only a connection to \(target.host):\(target.port), not its headers or tokens: ask without them")
     }
     guard !target.isUDP || request.gatewayPort != nil else {
-      throw AdminFailure(
-        code: .invalid, message: "a workload's own UDP does not pass the mesh; for a gateway, add --gateway PORT")
+      throw AdminFailure.invalid("a workload's own UDP does not pass the mesh; for a gateway, add --gateway PORT")
     }
     var target = target
     var explanation: Explanation

@@ -89,7 +89,7 @@ struct ExplainCaller {
       guard parts.count == 2 else { return try SPIFFEID(parsing: text.hasPrefix("spiffe://") ? text : "spiffe://\(text)") }
       return try SPIFFEID.workload(trustDomain: trustDomain, namespace: String(parts[0]), serviceAccount: String(parts[1]))
     } catch {
-      throw AdminFailure(code: .invalid, message: "'\(text)' is nobody's identity: \(error)")
+      throw AdminFailure.invalid("'\(text)' is nobody's identity: \(error)")
     }
   }
 }

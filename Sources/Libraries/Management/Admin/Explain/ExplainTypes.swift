@@ -80,8 +80,7 @@ struct ExplainTarget {
       rest = rest[end.upperBound...]
     }
     guard ["http", "https", "tcp", "udp"].contains(scheme) else {
-      throw AdminFailure(
-        code: .invalid, message: "'\(scheme)' is not a scheme that the mesh knows: use http, https, tcp or udp")
+      throw AdminFailure.invalid("'\(scheme)' is not a scheme that the mesh knows: use http, https, tcp or udp")
     }
     isHTTPS = scheme == "https"
     isUDP = scheme == "udp"
@@ -100,13 +99,13 @@ struct ExplainTarget {
     do throws(MessageError) {
       guard try parser.parse(bytes.span, from: 0, into: &head) != nil else { throw MessageError(.endedEarly) }
     } catch {
-      throw AdminFailure(code: .invalid, message: "a proxy would refuse this request: \(error)")
+      throw AdminFailure.invalid("a proxy would refuse this request: \(error)")
     }
     self.head = head
     host = String(decoding: head.headers.copy(head.host), as: UTF8.self).lowercased()
     guard let port = head.port ?? (scheme == "tcp" || isUDP ? request.gatewayPort : isHTTPS ? 443 : 80) else {
       let known = ports(host).map { "; \($0.words)" } ?? ""
-      throw AdminFailure(code: .invalid, message: "say which port: tcp://\(host):PORT\(known)")
+      throw AdminFailure.invalid("say which port: tcp://\(host):PORT\(known)")
     }
     self.port = port
   }

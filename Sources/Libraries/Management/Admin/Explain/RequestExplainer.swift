@@ -28,7 +28,7 @@ struct RequestExplainer {
     let snapshot = try await node.snapshot()
     var target = try ExplainTarget(request) { ServicePorts(of: $0, in: request.namespace, snapshot) }
     guard request.caller == nil || request.gatewayPort == nil else {
-      throw AdminFailure(code: .invalid, message: "clients of a gateway have no identity of the mesh: ask without a caller")
+      throw AdminFailure.invalid("clients of a gateway have no identity of the mesh: ask without a caller")
     }
     if target.isOpaque { return try await ConnectionExplainer(node: node).explain(request, target, snapshot) }
     var explanation: Explanation
@@ -166,7 +166,7 @@ struct RequestExplainer {
     let fitting = all.filter { $0.role.isTLS == target.isHTTPS }
     guard !fitting.isEmpty else {
       let (speaks, scheme) = target.isHTTPS ? ("plain text", "http") : ("TLS", "https")
-      throw AdminFailure(code: .invalid, message: "gateway port \(port) speaks \(speaks): ask for \(scheme)://\(target.host)")
+      throw AdminFailure.invalid("gateway port \(port) speaks \(speaks): ask for \(scheme)://\(target.host)")
     }
     guard target.isHTTPS else { return fitting[0] }
     let host = Array(target.host.utf8)
@@ -181,9 +181,8 @@ struct RequestExplainer {
       }
     }
     guard case .https = chosen.role else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "gateway port \(port) takes \(target.host) as an opaque connection: the mesh reads no request in it")
+      throw AdminFailure.invalid(
+        "gateway port \(port) takes \(target.host) as an opaque connection: the mesh reads no request in it")
     }
     return chosen
   }

@@ -46,7 +46,7 @@ struct GatewayDirectory {
     var gateway = request
     gateway.addresses = request.addresses.map(AddressForm.canonical)
     do throws(GatewayDefinition.Problem) { try gateway.validate() } catch {
-      throw AdminFailure(code: .invalid, message: "\(error.field): \(error.reason)")
+      throw AdminFailure.invalid("\(error.field): \(error.reason)")
     }
     guard await !node.workloads.needs.outboundPorts.keys.contains(where: { $0.description == request.key }) else {
       throw AdminFailure(code: .conflict, message: "\(node.name) has a workload \(gateway.key); give the gateway another name")

@@ -61,19 +61,9 @@ struct GatewayProbe {
   func everywhere(_ request: GatewayProbeRequest) async -> GatewayProbeAnswer {
     let view: ClusterView = node.cluster.view
     let nodes: [NodeName] = Set(view.gateways.map(\.node)).filter { view.member($0)?.state.isLive == true }.sorted()
-    let replies = await askAll(nodes) { [node] other -> Result<GatewayProbeResult, AdminFailure> in
-      do { return .success(try await NodeInspection(node: node).probe(request, on: other)) } catch {
-        return .failure(AdminFailure(error))
-      }
-    }
-    var answer: GatewayProbeAnswer = GatewayProbeAnswer()
-    for reply in replies.sorted(by: { $0.key < $1.key }) {
-      switch reply.value {
-      case .success(let result): answer.results.append(result)
-      case .failure(let failure): answer.missing.append(MissingNode(name: reply.key.string, problem: failure.message))
-      }
-    }
-    return answer
+    let inspection = NodeInspection(node: node)
+    let (results, missing) = await inspection.gather(from: nodes) { try await inspection.probe(request, on: $0) }
+    return GatewayProbeAnswer(results: nodes.compactMap { results[$0] }, missing: RequestSearch.list(missing))
   }
 
   func here(_ request: GatewayProbeRequest) async -> GatewayProbeResult {

@@ -26,19 +26,11 @@ struct ClusterHardening {
     for name in view.control.trust.nodes.union(view.control.configuration.members).subtracting(live) {
       missing[name] = "is not running; start it, or: mesh-node forget \(name)"
     }
-    let replies = await askAll(live.sorted()) {
-      [node] name -> Result<[HardeningFinding], AdminFailure> in
-      do { return .success(try await NodeInspection(node: node).hardeningFindings(on: name)) } catch {
-        return .failure(AdminFailure(error))
-      }
+    let inspection = NodeInspection(node: node)
+    let (found, silent) = await inspection.gather(from: live.sorted()) {
+      Array(try await inspection.hardeningFindings(on: $0).prefix(HardeningLimits.findingsMax + 1))
     }
-    var found: [NodeName: [HardeningFinding]] = [:]
-    for reply in replies {
-      switch reply.value {
-      case .success(let findings): found[reply.key] = Array(findings.prefix(HardeningLimits.findingsMax + 1))
-      case .failure(let failure): missing[reply.key] = "did not answer: \(failure.message)"
-      }
-    }
+    for (name, reason) in silent { missing[name] = "did not answer: \(reason)" }
     // A worker node's silence must not keep the cluster open.
     let blocking = missing.keys.filter { !view.control.rights.isWorker($0) }.sorted()
     return HardeningReport(

@@ -15,7 +15,7 @@ struct KubernetesCredentials {
 
   func grant(_ request: KubernetesAccessRequest) async throws -> KubernetesAccess {
     guard let client else {
-      throw AdminFailure(code: .invalid, message: "certificates are issued through the admin socket only")
+      throw AdminFailure.invalid("certificates are issued through the admin socket only")
     }
     guard !rights.isWorker(node.name) else {
       throw denial(
@@ -25,10 +25,10 @@ struct KubernetesCredentials {
     let user = try user(for: request, renewing: renewed, of: client)
     let secondsMax = Int64(KubernetesLimits.credentialLifetimeMax.inSeconds)
     guard (1...secondsMax).contains(request.lifetimeSeconds) else {
-      throw AdminFailure(code: .invalid, message: "a certificate lasts from 1s to \(secondsMax / 3600)h")
+      throw AdminFailure.invalid("a certificate lasts from 1s to \(secondsMax / 3600)h")
     }
     guard let key = Base64.decode(request.publicKey).flatMap({ try? PublicKey(der: $0) }) else {
-      throw AdminFailure(code: .invalid, message: "publicKey is no public key in DER and base64")
+      throw AdminFailure.invalid("publicKey is no public key in DER and base64")
     }
     let namespaces = try await TeamNamespaces(node: node).admit(request, asWriter: user.role != .viewer)
     guard let address = try await node.control.kubernetesAddress(opening: request.opensPort) else {
@@ -75,10 +75,8 @@ struct KubernetesCredentials {
       throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node kubeconfig", client)
     }
     let now = node.clock.milliseconds()
-    var id = ByteWriter(reserving: 8)
-    id.uint64(.random(in: .min ... .max))
     let record = KubeconfigRecord(
-      id: hexString(id.bytes), user: user.name, role: user.role.rawValue, readsSecrets: user.readsSecrets,
+      id: hexString(secureRandom(count: 8)), user: user.name, role: user.role.rawValue, readsSecrets: user.readsSecrets,
       namespaces: namespaces, node: node.name, createdAt: now,
       expiresAt: isEmbedded ? now + UInt64(request.lifetimeSeconds) * 1000 : nil)
     // Such records never expire, so equal ones must not pile up.
@@ -103,17 +101,17 @@ struct KubernetesCredentials {
     -> APIUser
   {
     guard let role = APIUser.Role(rawValue: record?.role ?? request.role) else {
-      throw AdminFailure(code: .invalid, message: "the role is one of \(KubernetesAccessRequest.roles.joined(separator: ", "))")
+      throw AdminFailure.invalid("the role is one of \(KubernetesAccessRequest.roles.joined(separator: ", "))")
     }
     let isOwner = [0, getuid()].contains(client.credentials.user)
     // Helm keeps its releases in Secrets.
     let runsTeam = isOwner && role == .admin && request.namespaces?.isEmpty == false
     let readsSecrets = record?.readsSecrets ?? (request.readsSecrets || runsTeam)
     guard let user = APIUser(name: record?.user ?? request.user ?? client.user, role: role, readsSecrets: readsSecrets) else {
-      throw AdminFailure(code: .invalid, message: APIUser.nameRule)
+      throw AdminFailure.invalid(APIUser.nameRule)
     }
     guard isOwner || user.name == client.user && !user.readsSecrets else {
-      throw AdminFailure(code: .invalid, message: "only root and the node's own user may use --user and --secrets")
+      throw AdminFailure.invalid("only root and the node's own user may use --user and --secrets")
     }
     return user
   }
@@ -121,8 +119,7 @@ struct KubernetesCredentials {
   private func denial(_ act: String, needs right: String, _ remedy: String, _ client: AuditedClient) -> AdminFailure {
     let denied = DeniedAct(
       .user(uid: client.credentials.user), mayNot: act, needs: right, remedy: remedy, process: client.credentials.process)
-    node.cluster.denied(denied)
-    return AdminFailure(code: .forbidden, message: denied.description)
+    return node.refuse(denied)
   }
 }
 

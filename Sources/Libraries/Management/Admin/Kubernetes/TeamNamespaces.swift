@@ -24,11 +24,10 @@ struct TeamNamespaces {
     var labels: [DNSLabel] = []
     for name in names {
       guard let label = try? DNSLabel(name) else {
-        throw AdminFailure(
-          code: .invalid, message: "'\(name.prefix(80))' is no namespace: use lower-case letters, digits and '-'")
+        throw AdminFailure.invalid("'\(name.prefix(80))' is no namespace: use lower-case letters, digits and '-'")
       }
       guard !closed.contains(label.string) else {
-        throw AdminFailure(code: .invalid, message: "the namespace \(label) configures the whole mesh, so no team can have it")
+        throw AdminFailure.invalid("the namespace \(label) configures the whole mesh, so no team can have it")
       }
       if !labels.contains(label) { labels.append(label) }
     }

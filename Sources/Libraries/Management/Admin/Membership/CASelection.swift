@@ -31,7 +31,7 @@ struct CASelection {
     let new: OperatorAuthority
     do throws(FileError) {
       new = try OperatorAuthority(files: files.mapValues { Array($0) }, now: node.clock.seconds)
-    } catch { throw AdminFailure(code: .invalid, message: "the authority cannot be used: \(error)") }
+    } catch { throw AdminFailure.invalid("the authority cannot be used: \(error)") }
     let key = OperatorAuthority.secret
     let data = files.sorted { $0.key < $1.key }.map { "  \($0.key): \(Base64.encode(Array($0.value)))\n" }.joined()
     let text = "apiVersion: v1\nkind: Secret\nmetadata: { name: \(key.name), namespace: \(key.namespace) }\ndata:\n\(data)"

@@ -22,7 +22,7 @@ struct ControlLog {
   func commit(_ command: ControlCommand) async throws {
     switch try await propose(command) {
     case .applied, .unchanged: return
-    case .invalid(let reason): throw AdminFailure(code: .invalid, message: reason.words)
+    case .invalid(let reason): throw AdminFailure.invalid(reason.words)
     case .limit(let limit): throw AdminFailure(code: .tooLarge, message: "the cluster has reached its limit on \(limit.words)")
     case .conflict, .staleEpoch: throw AdminFailure(code: .conflict, message: "the cluster changed meanwhile; try again")
     }

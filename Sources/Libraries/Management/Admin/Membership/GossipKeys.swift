@@ -17,7 +17,7 @@ struct GossipKeys {
       switch try await log.propose(.addGossipKey(key)) {
       case .applied: return ["message": "gossip is sealed with key \(key.id) from now on; the one before it is still accepted"]
       case .conflict: continue
-      case let outcome: throw AdminFailure(code: .invalid, message: "the key was refused: \(outcome.words)")
+      case let outcome: throw AdminFailure.invalid("the key was refused: \(outcome.words)")
       }
     }
     throw AdminFailure(code: .conflict, message: "other nodes change the key at the same time; try again")

@@ -25,7 +25,7 @@ struct JoinSecretRotation {
     switch try await ControlLog(node: node).propose(.changeSecret(change)) {
     case .applied: break
     case .conflict: throw AdminFailure(code: .conflict, message: "another node changes the join secret at the same time")
-    case let outcome: throw AdminFailure(code: .invalid, message: "the new join secret was refused: \(outcome.words)")
+    case let outcome: throw AdminFailure.invalid("the new join secret was refused: \(outcome.words)")
     }
     let problem = node.secretFiles.keep(next, isNew: true)
     let late = await nodesWithout(change.check)
@@ -90,12 +90,8 @@ struct JoinSecretRotation {
 
   /// Live nodes that have not said in time that they have the secret with that check.
   private func nodesWithout(_ check: [UInt8]) async -> [NodeName] {
-    let deadline = ContinuousClock.now + Self.timeout
-    while true {
-      let late = cluster.view.nodesWithAnotherSecret(than: check)
-      if late.isEmpty || ContinuousClock.now >= deadline { return late }
-      try? await Task.sleep(for: .milliseconds(25))
-    }
+    try? await ControlLog(node: node).eventually("the new join secret") { $0.nodesWithAnotherSecret(than: check).isEmpty }
+    return cluster.view.nodesWithAnotherSecret(than: check)
   }
 
   private func sealSecretsAnew() async throws -> UInt64 {

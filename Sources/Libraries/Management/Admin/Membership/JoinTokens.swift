@@ -20,8 +20,7 @@ struct JoinTokens {
   func createToken(_ request: TokenRequest) async throws -> TokenReply {
     let range = 1...UInt64(30 * 24 * 3600)
     guard range.contains(request.ttlSeconds), (1...ControlLimits.tokenUsesMax).contains(request.uses) else {
-      throw AdminFailure(
-        code: .invalid, message: "a token lives 1 second to 30 days and lets in 1 to \(ControlLimits.tokenUsesMax) nodes")
+      throw AdminFailure.invalid("a token lives 1 second to 30 days and lets in 1 to \(ControlLimits.tokenUsesMax) nodes")
     }
     let workers = WorkerNodes(node: node)
     let grant = try request.allow.map(WorkerNodes.grant)

@@ -90,7 +90,7 @@ struct NodeMembership {
     // A recovery forgets its former voters by itself, and scripts do it too.
     let name = try member(request.name) { !QuorumRecovery.formerAuthorities(of: $0, in: cluster.view.control).isEmpty }
     guard name != node.name else {
-      throw AdminFailure(code: .invalid, message: "\(name) is this node; end it with: mesh-node leave --node \(name)")
+      throw AdminFailure.invalid("\(name) is this node; end it with: mesh-node leave --node \(name)")
     }
     if let state = cluster.view.member(name)?.state, state.isLive,
       request.force == true || cluster.view.refusal(of: name) == nil
@@ -124,28 +124,25 @@ struct NodeMembership {
 
   /// Takes a dead node out of the log. Returns the nodes that still have certificates that it signed.
   func remove(_ name: NodeName) async throws -> [NodeName] {
-    try await log.commit(.setPosture(name, .gone))
-    do {
-      try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
-    } catch {
-      try? await log.commit(.setPosture(name, .active))
-      throw error
-    }
+    try await markGone(name, awaiting: "\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     let late = await renewal(within: AdminLimits.renewalBeforeForgetting)
     try await log.commit(.forgetNode(name))
     return late
   }
 
-  /// Forgets a node that runs, and knows the join secret.
-  private func shutOut(_ name: NodeName) async throws -> [String: String] {
+  /// The node is active again if the condition does not come true.
+  private func markGone(_ name: NodeName, awaiting what: String, _ condition: (ClusterView) async -> Bool) async throws {
     try await log.commit(.setPosture(name, .gone))
-    do {
-      // Nothing could be decided afterwards.
-      try await log.eventually("a majority of the voters without \(name)") { $0.isMajority(without: name) }
-    } catch {
+    do { try await log.eventually(what, condition) } catch {
       try? await log.commit(.setPosture(name, .active))
       throw error
     }
+  }
+
+  /// Forgets a node that runs, and knows the join secret.
+  private func shutOut(_ name: NodeName) async throws -> [String: String] {
+    // Nothing could be decided afterwards.
+    try await markGone(name, awaiting: "a majority of the voters without \(name)") { $0.isMajority(without: name) }
     // Before it loses its name, so that it takes no other; and again afterwards, for those that it makes meanwhile.
     let tokens = try await JoinTokens(node: node).revokeTokens(knownTo: name)
     _ = await renewal(within: AdminLimits.renewalBeforeEviction)
@@ -183,7 +180,7 @@ struct NodeMembership {
     var lines: [String] = []
     do { lines.append(try await JoinSecretRotation(node: node).rotate()["message"] ?? "") } catch {
       try await GossipKeys(node: node).rotateAll()
-      let reason = (error as? AdminFailure)?.message ?? (error as? MeshError)?.message ?? "\(error)"
+      let reason = AdminFailure(error).message
       lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node rotate-join-secret")
     }
     if !tokens.isEmpty { lines.append("all join tokens are revoked, as \(name) knew their keys") }
@@ -214,13 +211,12 @@ struct NodeMembership {
 
   func transferRole(_ request: TransferRequest) async throws -> [String: String] {
     guard let role = Role.allCases.first(where: { $0.description == request.role }) else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "there is no role '\(request.role)'; it is one of \(Role.allCases.map(\.description).joined(separator: ", "))")
+      throw AdminFailure.invalid(
+        "there is no role '\(request.role)'; it is one of \(Role.allCases.map(\.description).joined(separator: ", "))")
     }
     let name = try member(request.node)
     guard !cluster.view.control.rights.isWorker(name) else {
-      throw AdminFailure(code: .invalid, message: "\(name): \(Outcome.Reason.workerHoldsNoRole.words)")
+      throw AdminFailure.invalid("\(name): \(Outcome.Reason.workerHoldsNoRole.words)")
     }
     guard cluster.view.member(name)?.state == .alive, cluster.view.control.posture(of: name) == .active else {
       throw AdminFailure(code: .conflict, message: "\(name) cannot take a role: it is not alive, or it drains")

@@ -14,14 +14,12 @@ struct WorkerNodes {
 
   static func grant(_ texts: [String]) throws -> WorkerGrant {
     guard (1...WorkerGrant.entriesMax).contains(texts.count) else {
-      throw AdminFailure(
-        code: .invalid, message: "a worker node needs 1 to \(WorkerGrant.entriesMax) times --allow NAMESPACE[/ACCOUNT]")
+      throw AdminFailure.invalid("a worker node needs 1 to \(WorkerGrant.entriesMax) times --allow NAMESPACE[/ACCOUNT]")
     }
     var entries: [WorkerGrant.Entry] = []
     for text in texts {
       guard let entry = WorkerGrant.Entry(parsing: text) else {
-        throw AdminFailure(
-          code: .invalid, message: "--allow '\(text)' is not NAMESPACE or NAMESPACE/ACCOUNT, such as shop or shop/reviews")
+        throw AdminFailure.invalid("--allow '\(text)' is not NAMESPACE or NAMESPACE/ACCOUNT, such as shop or shop/reviews")
       }
       if !entries.contains(entry) { entries.append(entry) }
     }
@@ -31,10 +29,10 @@ struct WorkerNodes {
   /// The name that a token is bound to.
   func freeName(_ text: String, uses: UInt32, hasGrant: Bool) throws -> NodeName {
     guard hasGrant, uses == 1 else {
-      throw AdminFailure(code: .invalid, message: "a token for one name is a worker node's, and has one use")
+      throw AdminFailure.invalid("a token for one name is a worker node's, and has one use")
     }
     let name: NodeName
-    do { name = try NodeName(text) } catch { throw AdminFailure(code: .invalid, message: "the node's name: \(error)") }
+    do { name = try NodeName(text) } catch { throw AdminFailure.invalid("the node's name: \(error)") }
     let control = cluster.view.control
     let reason = listed.contains(name) ? .nameOfControlNode : control.refusal(of: name, asWorker: true)
     if let reason = reason ?? (cluster.view.isTrusted(name) ? .nameInUse : nil) {
@@ -83,9 +81,8 @@ struct WorkerNodes {
       throw AdminFailure(code: .notFound, message: "there is no node '\(request.name)'; see: mesh-node members")
     }
     guard view.control.rights.isWorker(name) else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "\(name) is a control node, which may run every workload; a worker node joins with: "
+      throw AdminFailure.invalid(
+        "\(name) is a control node, which may run every workload; a worker node joins with: "
           + "mesh-node token create --worker --allow NAMESPACE")
     }
     let lost = view.registry.workloads(live: []).filter {

@@ -38,8 +38,7 @@ struct AllowTarget {
       first.labels[key] != nil && found.allSatisfy { $0.labels[key] == first.labels[key] }
     }
     guard let key, let value = first.labels[key] else {
-      throw AdminFailure(
-        code: .invalid, message: "the workloads of '\(name)' share no label 'app' to select them by: name each application")
+      throw AdminFailure.invalid("the workloads of '\(name)' share no label 'app' to select them by: name each application")
     }
     let selected = snapshot.workloads.ofThisSite.filter { $0.namespace == namespace && $0.labels[key] == value }
     (self.namespace, label, workloads) = (namespace, (key, value), selected)

@@ -20,7 +20,7 @@ struct CallerAdmission {
 
   /// The policy is read, changed and written, so a change that came between begins it anew.
   func allow(_ request: AllowRequest) async throws -> AllowAnswer {
-    guard !request.callers.isEmpty else { throw AdminFailure(code: .invalid, message: "name at least one caller") }
+    guard !request.callers.isEmpty else { throw AdminFailure.invalid("name at least one caller") }
     let deadline = ContinuousClock.now + .milliseconds(max(1, min(request.timeoutMilliseconds, 600_000)))
     while true {
       do { return try await attempt(request) } catch let failure as AdminFailure where failure.code == .conflict {
@@ -65,16 +65,12 @@ struct CallerAdmission {
 
   private func stored(for target: AllowTarget, in control: ControlState) throws -> CallerPolicy {
     var policy = CallerPolicy(namespace: target.namespace, selecting: target.label)
-    let kind = ObjectKind.authorizationPolicy
-    let key = RecordKey(
-      group: kind.group, kind: kind.rawValue, namespace: target.namespace, name: target.policyName)
+    let key = RecordKey(ObjectKey(kind: .authorizationPolicy, namespace: target.namespace, name: target.policyName))
     guard let stored = control.objects[key] else { return policy }
     guard policy.adopt(try JSONValue(parsing: stored.bytes, limits: Self.policyLimits)) else {
       let selected = target.label.map { "\($0.key)=\($0.value)" } ?? "the namespace"
-      throw AdminFailure(
-        code: .invalid,
-        message:
-          "\(Self.title(target)) exists, and is no ALLOW policy that selects just \(selected): "
+      throw AdminFailure.invalid(
+        "\(Self.title(target)) exists, and is no ALLOW policy that selects just \(selected): "
           + "change it with mesh-node edit, or store it under another name")
     }
     return policy

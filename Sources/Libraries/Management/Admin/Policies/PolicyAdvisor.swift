@@ -16,7 +16,7 @@ struct PolicyAdvisor {
   func suggestion(_ query: QueryParameters) async throws -> SuggestionAnswer {
     let snapshot = try await node.snapshot()
     guard let detail = CallDetail(rawValue: query["detail"] ?? CallDetail.path.rawValue) else {
-      throw AdminFailure(code: .invalid, message: "detail is path, method or caller, not '\(query["detail"] ?? "")'")
+      throw AdminFailure.invalid("detail is path, method or caller, not '\(query["detail"] ?? "")'")
     }
     let (outcome, nodes) = await recordedCalls()
     let all = outcome.calls

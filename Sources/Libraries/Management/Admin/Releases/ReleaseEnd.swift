@@ -15,7 +15,7 @@ struct ReleaseEnd {
     var release = record.release
     if let version = request.to, release.candidate["version"] != version, release.names.candidate != version {
       let latest = release.candidate.isEmpty ? "it has had none" : "the latest one is of \(release.names.candidate)"
-      throw invalid(
+      throw AdminFailure.invalid(
         "\(record.id) has no release of \(version.prefix(80)): \(latest); --to names the version that is or was released")
     }
     let isUndone = request.undo == true && !isPromoted && release.phase == .succeeded
@@ -24,7 +24,7 @@ struct ReleaseEnd {
       let wayBack =
         release.phase == .succeeded ? "undo \(name)" : "start \(name) --to VERSION, and then rollout promote \(name)"
       let hint = isPromoted ? "" : "; to go back further: mesh-node rollout \(wayBack)"
-      throw invalid("no release of \(record.id) is under way: it is \(release.phase.rawValue)\(hint)")
+      throw AdminFailure.invalid("no release of \(record.id) is under way: it is \(release.phase.rawValue)\(hint)")
     }
     let forecast = SelectorForecast(
       of: record.service, in: view.control, workloads: view.workloadRecords(in: record.service.namespace))
@@ -32,7 +32,7 @@ struct ReleaseEnd {
       isPromoted
       ? forecast.harm(ofPromoting: release, workloadsMin: record.plan(in: view.control)?.workloadsMin)
       : isUndone ? forecast.harm(ofUndoing: release) : forecast.harm(ofAborting: release)
-    if let harm, request.force != true { throw invalid("\(harm); nothing was changed, and --force goes ahead") }
+    if let harm, request.force != true { throw AdminFailure.invalid("\(harm); nothing was changed, and --force goes ahead") }
     if isUndone {
       release.undo(because: "undone by \(author)", at: now)
     } else {
@@ -42,5 +42,4 @@ struct ReleaseEnd {
     return isUndone ? entry.undoingChange(author: author) : entry.endingChange(author: author)
   }
 
-  private func invalid(_ message: String) -> AdminFailure { AdminFailure(code: .invalid, message: message) }
 }

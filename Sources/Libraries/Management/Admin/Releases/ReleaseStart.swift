@@ -26,14 +26,16 @@ struct ReleaseStart {
   func change(author: String, at now: UInt64) throws(AdminFailure) -> ConfigChange {
     for version in [request.to, request.from].compactMap(\.self) {
       let problem = version.isEmpty ? "it is empty" : NameForm.labelProblem(key: Self.label, value: version)
-      if let problem { throw invalid("'\(version.prefix(80))' is not a version: \(problem)") }
+      if let problem { throw AdminFailure.invalid("'\(version.prefix(80))' is not a version: \(problem)") }
     }
     let stored = ReleaseEntry.document(service, in: control)
     guard let document = stored ?? impliedService else {
       throw AdminFailure(code: .notFound, message: "there is no \(service); see: mesh-node services")
     }
     let selector = stored == nil ? ["app": request.service] : ReleaseRecord.selector(of: service, in: control)
-    guard !selector.isEmpty else { throw invalid("\(service) has no selector; give it one, such as app: \(request.service)") }
+    guard !selector.isEmpty else {
+      throw AdminFailure.invalid("\(service) has no selector; give it one, such as app: \(request.service)")
+    }
     var release = ReleaseRecord(of: service, in: control)?.release ?? Release(canary: request.service, selector: selector)
     var documents: [JSONValue] = []
     let promoted = release.primary.isEmpty ? selector : release.primary
@@ -43,13 +45,13 @@ struct ReleaseStart {
       let harm = SelectorForecast(of: service, in: control, workloads: workloads)
         .harm(from: promoted, to: primary, named: primary[Self.label] ?? "", keeping: candidate)
     {
-      throw invalid(
+      throw AdminFailure.invalid(
         "\(service) has to select \(primary[Self.label] ?? "") alone, but \(harm); nothing was changed, and --force goes ahead")
     }
     if release.phase.isUnderWay, release.candidate != candidate, request.force != true,
       let harm = SelectorForecast(of: service, in: control, workloads: workloads).harm(ofAborting: release)
     {
-      throw invalid(
+      throw AdminFailure.invalid(
         "this would end the release of \(release.names.candidate), but \(harm); nothing was changed, and --force goes ahead")
     }
     release.written = selector
@@ -97,15 +99,17 @@ struct ReleaseStart {
   /// The promoted selector, narrowed to one version.
   private func primary(within promoted: Release.Selector) throws(AdminFailure) -> Release.Selector {
     if let version = promoted[Self.label] {
-      guard version != request.to else { throw invalid("\(request.service) serves \(version) already") }
-      guard request.from ?? version == version else { throw invalid("\(request.service) serves \(version); leave --from out") }
+      guard version != request.to else { throw AdminFailure.invalid("\(request.service) serves \(version) already") }
+      guard request.from ?? version == version else {
+        throw AdminFailure.invalid("\(request.service) serves \(version); leave --from out")
+      }
       return promoted
     }
     let others = versions(behind: promoted)
     guard let version = request.from ?? (others.count == 1 ? others.first : nil), others.contains(version), !version.isEmpty
     else {
       let running = others.sorted().map { $0.isEmpty ? "workloads without a version" : $0 }.joined(separator: ", ")
-      throw invalid(
+      throw AdminFailure.invalid(
         "name the running version that \(request.to) replaces with --from; beside it, \(request.service) has "
           + (running.isEmpty ? "no workloads" : running))
     }
@@ -130,7 +134,7 @@ struct ReleaseStart {
       ?? head(of: key).setting(["spec", "provider"], to: .string(Canary.provider))
       .setting(["spec", "targetRef"], to: .object(target.mapValues { .string($0) }))
     guard canary["spec"]?["targetRef"]?["name"]?.string == request.service else {
-      throw invalid("\(key) is for another Service; write a Canary of another name for this one")
+      throw AdminFailure.invalid("\(key) is for another Service; write a Canary of another name for this one")
     }
     func set(_ name: String, _ value: JSONValue?) { canary = canary.setting(["spec", "analysis", name], to: value) }
     func set(metric name: String, _ bound: String, _ value: String) {
@@ -156,5 +160,4 @@ struct ReleaseStart {
   }
 
   private func number(_ value: some BinaryInteger) -> JSONValue { .number(String(value)) }
-  private func invalid(_ message: String) -> AdminFailure { AdminFailure(code: .invalid, message: message) }
 }

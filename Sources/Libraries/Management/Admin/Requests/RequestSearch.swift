@@ -17,7 +17,7 @@ struct RequestSearch {
 
   /// - Parameter query: `id` of the request, or of its trace.
   func pastRequest(_ query: QueryParameters) async throws -> PastRequestAnswer {
-    guard let id = query["id"], !id.isEmpty else { throw AdminFailure(code: .invalid, message: "say which request: id=ID") }
+    guard let id = query["id"], !id.isEmpty else { throw AdminFailure.invalid("say which request: id=ID") }
     let (story, missing) = await self.story(of: id)
     guard !story.hops.isEmpty else {
       let gaps = missing.map { "; \($0.name) did not answer: \($0.problem)" }.joined()

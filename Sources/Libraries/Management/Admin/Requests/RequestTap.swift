@@ -37,8 +37,7 @@ struct RequestTap {
 extension TapFilter {
   fileprivate init(_ query: QueryParameters) throws(AdminFailure) {
     if let status = query["status"], !Self.isStatus(status) {
-      throw AdminFailure(
-        code: .invalid, message: "status is a number such as 503, a class such as 5xx, or 'failed', not '\(status)'")
+      throw AdminFailure.invalid("status is a number such as 503, a class such as 5xx, or 'failed', not '\(status)'")
     }
     self.init(
       service: query["service"], caller: query["caller"], method: query["method"], path: query["path"], status: query["status"])

@@ -11,7 +11,7 @@ private func encoded(_ value: some Encodable) throws -> [UInt8] {
 extension HTTPRequest {
   func decodedJSON<Body: Decodable>() throws -> Body {
     do { return try JSONDecoder().decode(Body.self, from: Data(body)) } catch {
-      throw AdminFailure(code: .invalid, message: "the body of \(method) \(path) cannot be read: \(error)")
+      throw AdminFailure.invalid("the body of \(method) \(path) cannot be read: \(error)")
     }
   }
 }

@@ -22,7 +22,7 @@ struct DomainRenaming {
 
   func rename(_ request: NameRequest) async throws -> AdminAPI.Reply {
     let name: String = request.name
-    do { try SPIFFEID.checkTrustDomain(name.utf8) } catch { throw AdminFailure(code: .invalid, message: error.description) }
+    do { try SPIFFEID.checkTrustDomain(name.utf8) } catch { throw AdminFailure.invalid(error.description) }
     if name != node.cluster.workloadDomains.current {
       try await check(name)
       try await write { $0.accept(name) }
@@ -41,9 +41,8 @@ struct DomainRenaming {
     let domains: WorkloadDomains = node.cluster.workloadDomains
     let foreign: Set<String> = Set(try await node.snapshot().settings.workloadTLS.authorities.flatMap(\.trustDomains))
     guard domains.all.contains(name) || DomainRule.allows(name, besides: foreign) else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "\(name) is the default, has the form of a guest's domain, or is named in caCertificates; choose another")
+      throw AdminFailure.invalid(
+        "\(name) is the default, has the form of a guest's domain, or is named in caCertificates; choose another")
     }
     guard domains.all.union([name]).count <= WorkloadDomains.namesMax else {
       throw AdminFailure(

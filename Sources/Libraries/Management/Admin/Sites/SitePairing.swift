@@ -46,7 +46,7 @@ public struct SitePairing: Sendable {
   public func join(_ request: SiteJoinRequest) async throws -> AdminAPI.Reply {
     let token: SiteToken
     do { token = try SiteToken(parsing: request.token) } catch {
-      throw AdminFailure(code: .invalid, message: error.description)
+      throw AdminFailure.invalid(error.description)
     }
     try checkIsInvited(by: token)
     try await prepare(for: token.host)
@@ -90,8 +90,7 @@ public struct SitePairing: Sendable {
   func dial(_ request: SiteDialRequest) async throws -> AdminAPI.Reply {
     let name: DNSLabel = try Self.name(request.name)
     guard let address = BorderAddress(request.address) else {
-      throw AdminFailure(
-        code: .invalid, message: "a border's address is written HOST:PORT, as its \"border\" in the cluster file")
+      throw AdminFailure.invalid("a border's address is written HOST:PORT, as its \"border\" in the cluster file")
     }
     let isConnected: Bool = siteSnapshot.sites[name]?.status.isConnected == true
     try await log.write { control in
@@ -151,8 +150,7 @@ public struct SitePairing: Sendable {
 
   private func prepare(for other: DNSLabel) async throws {
     guard other != node.cluster.siteName else {
-      throw AdminFailure(
-        code: .invalid, message: "\(other) is this site; two sites need different names, which are their \"cluster\"")
+      throw AdminFailure.invalid("\(other) is this site; two sites need different names, which are their \"cluster\"")
     }
     try await ControlLog(node: node).eventually("the key of the Secrets") {
       $0.isTrusted(node.name) && node.cluster.secrets.isShared
@@ -169,14 +167,11 @@ public struct SitePairing: Sendable {
 
   private func checkIsInvited(by token: SiteToken) throws {
     guard token.guestExports == nil || domain == token.guestDomain else {
-      throw AdminFailure(
-        code: .invalid, message: "the token is for the guest \(token.invited); on a host without a node: mesh-node join TOKEN")
+      throw AdminFailure.invalid("the token is for the guest \(token.invited); on a host without a node: mesh-node join TOKEN")
     }
     guard token.invited == node.cluster.siteName, !token.addresses.isEmpty else {
-      throw AdminFailure(
-        code: .invalid,
-        message:
-          "the token is for site \(token.invited), and this is \(node.cluster.siteName); at \(token.host): mesh-node site invite \(node.cluster.siteName)"
+      throw AdminFailure.invalid(
+        "the token is for site \(token.invited), and this is \(node.cluster.siteName); at \(token.host): mesh-node site invite \(node.cluster.siteName)"
       )
     }
   }
@@ -190,7 +185,7 @@ public struct SitePairing: Sendable {
   }
 
   private static func name(_ text: String) throws -> DNSLabel {
-    do { return try DNSLabel(text) } catch { throw AdminFailure(code: .invalid, message: "the site's name: \(error)") }
+    do { return try DNSLabel(text) } catch { throw AdminFailure.invalid("the site's name: \(error)") }
   }
 
   static func unknown(_ name: some CustomStringConvertible) -> AdminFailure {
@@ -203,15 +198,14 @@ public struct SitePairing: Sendable {
 
   private static func check(_ request: SiteInvitation) throws {
     guard lifetimeSeconds.contains(request.ttlSeconds) else {
-      throw AdminFailure(code: .invalid, message: "a token lives 1 second to 30 days")
+      throw AdminFailure.invalid("a token lives 1 second to 30 days")
     }
     let exports: [[Substring]] = (request.guestExports ?? []).map { $0.split(separator: "/", omittingEmptySubsequences: false) }
     guard exports.count <= NewsLimits.guest.services,
       exports.allSatisfy({ $0.count == 2 && $0.allSatisfy { (try? DNSLabel(String($0))) != nil } })
     else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "a guest may export at most \(NewsLimits.guest.services) services, each written NAMESPACE/SERVICE")
+      throw AdminFailure.invalid(
+        "a guest may export at most \(NewsLimits.guest.services) services, each written NAMESPACE/SERVICE")
     }
   }
 
@@ -228,7 +222,7 @@ public struct SitePairing: Sendable {
         message: "a site has at most \(limit) \(word), invitations included; make room: mesh-node site remove NAME")
     }
     guard (try? SiteRecord(decoding: record.bytes)) == record else {
-      throw AdminFailure(code: .invalid, message: "the trust domain \(record.trustDomain ?? "") would have more than 255 bytes")
+      throw AdminFailure.invalid("the trust domain \(record.trustDomain ?? "") would have more than 255 bytes")
     }
   }
 }

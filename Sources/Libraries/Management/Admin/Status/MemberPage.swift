@@ -35,7 +35,7 @@ struct MemberPage {
   }
 
   private static func failure(_ name: String, _ text: String, _ expected: String) -> AdminFailure {
-    AdminFailure(code: .invalid, message: "\(name) is '\(text.prefix(80))', and has to be \(expected)")
+    AdminFailure.invalid("\(name) is '\(text.prefix(80))', and has to be \(expected)")
   }
 
   /// - Parameter members: sorted by name.

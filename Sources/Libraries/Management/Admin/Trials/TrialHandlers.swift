@@ -34,12 +34,11 @@ struct TrialHandlers {
   func begin(_ request: TrialRequest) async throws -> TrialReport {
     guard TrialLimits.seconds.contains(request.seconds) else {
       let (least, most) = (TrialLimits.seconds.lowerBound, TrialLimits.seconds.upperBound / 60)
-      throw AdminFailure(
-        code: .invalid, message: "a trial takes from \(least)s, which the analysis needs to find a fault, to \(most)m")
+      throw AdminFailure.invalid("a trial takes from \(least)s, which the analysis needs to find a fault, to \(most)m")
     }
     let named = try request.nodes.map { name in
       guard let node = try? NodeName(name) else {
-        throw AdminFailure(code: .invalid, message: "'\(name)' is no name of a node")
+        throw AdminFailure.invalid("'\(name)' is no name of a node")
       }
       return node
     }

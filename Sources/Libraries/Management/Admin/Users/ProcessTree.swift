@@ -9,7 +9,7 @@ enum ProcessTree {
 
   /// The users of the descendants of each process.
   static func users(below roots: Set<pid_t>) -> [pid_t: Set<uid_t>] {
-    let all = entries(of: processes())
+    let all = entries(of: fileNames(in: "/proc").compactMap { pid_t($0) })
     var users: [pid_t: Set<uid_t>] = [:]
     for process in all.values {
       let ancestors = sequence(first: process.parent) { all[$0]?.parent }.prefix(WorkloadLimits.lineageMax)
@@ -27,7 +27,4 @@ enum ProcessTree {
     return found
   }
 
-  private static func processes() -> [pid_t] {
-    fileNames(in: "/proc").compactMap { pid_t($0) }.sorted()
-  }
 }

@@ -44,7 +44,7 @@ struct AbsentServices {
       if let service = snapshot.services.first(where: { $0.host == host }) {
         throw service.origin == .registration
           ? AdminFailure(code: .conflict, message: "\(name) has workloads; detach or stop them")
-          : AdminFailure(code: .invalid, message: "\(name) is defined by an object; delete that")
+          : AdminFailure.invalid("\(name) is defined by an object; delete that")
       }
       guard attempt > 0 || snapshot.names.unclaimed[host] != nil else {
         throw AdminFailure(

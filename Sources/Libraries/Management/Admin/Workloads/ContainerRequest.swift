@@ -20,11 +20,11 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
   func interfaces(toldBy peer: PeerCredentials?) throws -> ContainerInterfaces {
     // These addresses attract the calls of the host's other workloads.
     guard let peer, peer.user == 0 || peer.user == getuid() else {
-      throw AdminFailure(code: .invalid, message: "only root and the node's user may register a container")
+      throw AdminFailure.invalid("only root and the node's user may register a container")
     }
     let blocks = addresses.compactMap { AddressBlock($0) }
     guard blocks.count == addresses.count, blocks.count <= Self.addressesMax else {
-      throw AdminFailure(code: .invalid, message: "a container has at most \(Self.addressesMax) addresses, like 172.18.0.3/16")
+      throw AdminFailure.invalid("a container has at most \(Self.addressesMax) addresses, like 172.18.0.3/16")
     }
     return ContainerInterfaces(addresses: blocks, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
   }

@@ -45,7 +45,7 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
       try Self.authorize(ports, for: requester.user)
       return HostCaptureSettings(
         selector: selector, inboundPorts: ports, exclusions: exclusions, failsClosed: failClosed ?? false)
-    } catch { throw AdminFailure(code: .invalid, message: "\(error)") }
+    } catch { throw AdminFailure.invalid("\(error)") }
   }
 
   /// Whether the processes of a control group all descend from the user's. A job of cron is in a group with those of all users.
@@ -55,10 +55,9 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
 
   /// Policies can close or redirect a captured port, so a user gets only ports that it could listen on, and not that of sshd.
   private static func authorize(_ ports: [UInt16], for user: uid_t) throws(CaptureError) {
-    guard user != 0, user != geteuid() else { return }
-    let firstUnprivilegedPort: UInt16 = 1024
+    guard !LocalUsers.ownsNode(user) else { return }
     let owners = ListeningSockets.ofThisHost.owners
-    for port in ports where owners[port].map({ $0 != [user] }) ?? (port < firstUnprivilegedPort) {
+    for port in ports where owners[port].map({ $0 != [user] }) ?? (port < GrantLimits.firstUnprivilegedPort) {
       throw CaptureError("user \(user) may not capture port \(port), which is privileged or another user's: run this as root")
     }
   }

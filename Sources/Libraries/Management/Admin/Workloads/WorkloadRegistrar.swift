@@ -23,7 +23,7 @@ struct WorkloadRegistrar {
   func register(_ request: HTTPRequest, _ exchange: HTTPExchange) async throws {
     var body: WorkloadRequest
     do { body = try JSONDecoder().decode(WorkloadRequest.self, from: Data(request.body)) } catch {
-      throw AdminFailure(code: .invalid, message: "the registration cannot be read: \(error)")
+      throw AdminFailure.invalid("the registration cannot be read: \(error)")
     }
     let check = grantee.map { GrantCheck(of: $0, on: node.settings) }
     if let group = body.group, check?.hasGrant(in: body.namespace) != false { try fill(&body, from: group) }
@@ -34,12 +34,11 @@ struct WorkloadRegistrar {
       throw AdminFailure(code: .conflict, message: "this node has a gateway \(asked.key); choose another --name")
     }
     guard asked.metrics?.port != node.settings.ports.metrics || !node.settings.hosts.all.contains(asked.address) else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "port \(node.settings.ports.metrics) has the node's own metrics: say where the application shows its own")
+      throw AdminFailure.invalid(
+        "port \(node.settings.ports.metrics) has the node's own metrics: say where the application shows its own")
     }
     guard body.network == nil || body.hostCapture == nil else {
-      throw AdminFailure(code: .invalid, message: "a workload has a network of its own or hostCapture, not both")
+      throw AdminFailure.invalid("a workload has a network of its own or hostCapture, not both")
     }
     asked.hostCapture = try body.hostCapture?.settings(for: asked, from: exchange.peer, nodePorts: node.settings.ports)
     let isCaptured = body.network != nil || body.hostCapture != nil
@@ -116,7 +115,7 @@ struct WorkloadRegistrar {
   private static func key(in body: [String: String], to verb: String) throws -> WorkloadKey {
     guard let name = body["workload"].flatMap({ try? DNSLabel($0) }),
       let namespace = try? DNSLabel(body["namespace"] ?? "default")
-    else { throw AdminFailure(code: .invalid, message: "name the workload to \(verb)") }
+    else { throw AdminFailure.invalid("name the workload to \(verb)") }
     return WorkloadKey(namespace: namespace, name: name)
   }
 
@@ -127,7 +126,7 @@ struct WorkloadRegistrar {
 
   func update(_ request: WorkloadRequest, from peer: PeerCredentials?) async throws -> [String: String] {
     guard request.container != nil else {
-      throw AdminFailure(code: .invalid, message: "only a container's registration can change")
+      throw AdminFailure.invalid("only a container's registration can change")
     }
     try await node.workloads.update(WorkloadRegistration(request, nodeAddress: node.settings.address, from: peer))
     return ["message": "updated"]

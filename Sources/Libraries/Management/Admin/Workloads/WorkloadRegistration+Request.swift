@@ -40,23 +40,23 @@ extension WorkloadRegistration {
   /// - Parameter peer: the process that registers the workload.
   init(_ request: WorkloadRequest, nodeAddress: String, from peer: PeerCredentials?) throws {
     func label(_ what: String, _ text: String) throws -> DNSLabel {
-      do { return try DNSLabel(text) } catch { throw AdminFailure(code: .invalid, message: "\(what): \(error.description)") }
+      do { return try DNSLabel(text) } catch { throw AdminFailure.invalid("\(what): \(error.description)") }
     }
     guard let known = PortProtocol(rawValue: request.protocol) else {
-      throw AdminFailure(code: .invalid, message: "protocol '\(request.protocol)' is not one of http, http2, grpc, tcp, auto")
+      throw AdminFailure.invalid("protocol '\(request.protocol)' is not one of http, http2, grpc, tcp, auto")
     }
     let address = AddressForm.canonical(AddressForm.unbracketed(request.address ?? nodeAddress))
-    guard IPAddress(address) != nil else { throw AdminFailure(code: .invalid, message: "'\(address)' is not an IP address") }
+    guard IPAddress(address) != nil else { throw AdminFailure.invalid("'\(address)' is not an IP address") }
     for forward in request.forwards ?? [] where forward.port == 0 || forward.target == 0 || forward.host.isEmpty {
-      throw AdminFailure(code: .invalid, message: "a forward needs a port, a host and the host's port")
+      throw AdminFailure.invalid("a forward needs a port, a host and the host's port")
     }
     // Only a registration that was accepted before knows both.
     try request.checkTexts(isReturning: request.outboundPort != nil && request.outboundAddress != nil)
     if request.port == 0, let option = request.optionThatNeedsPort {
-      throw AdminFailure(code: .invalid, message: "\(option) needs a port: say where the application listens, with --port")
+      throw AdminFailure.invalid("\(option) needs a port: say where the application listens, with --port")
     }
     if let choice = request.labels[ClientAddress.label], ClientAddress(rawValue: choice) == nil {
-      throw AdminFailure(code: .invalid, message: "--client-address is caller or local, not '\(choice)'")
+      throw AdminFailure.invalid("--client-address is caller or local, not '\(choice)'")
     }
     let port = WorkloadRow.Port(
       name: request.portName ?? request.protocol, servicePort: request.servicePort, port: request.port,
@@ -66,7 +66,7 @@ extension WorkloadRegistration {
     if request.labels["version"] == nil { labels.append(WorkloadRow.Label(key: "version", value: request.version)) }
     guard (request.locality ?? "").utf8.count <= MembershipLimits.localityBytesMax,
       (request.otherPorts ?? [:]).count < RegistryLimits.portsMax
-    else { throw AdminFailure(code: .invalid, message: "the locality is too long, or there are too many ports") }
+    else { throw AdminFailure.invalid("the locality is too long, or there are too many ports") }
     self.init(
       name: try label("the workload's name", request.workloadName),
       namespace: try label("the namespace", request.namespace), service: try label("the service", request.service),
@@ -79,7 +79,7 @@ extension WorkloadRegistration {
     try healthCheck.limitRights(to: peer)
     process = peer?.process
     guard (request.allowedUsers ?? []).count <= AdminLimits.allowedUsersMax else {
-      throw AdminFailure(code: .invalid, message: "--allow-user names at most \(AdminLimits.allowedUsersMax) users")
+      throw AdminFailure.invalid("--allow-user names at most \(AdminLimits.allowedUsersMax) users")
     }
     if let peer { access.registrar = peer.user }
     access.own = Set([request.user ?? request.hostCapture?.user ?? access.registrar] + (request.allowedUsers ?? []))
@@ -91,7 +91,7 @@ extension WorkloadRegistration {
     healthCheck.triesAllPorts = request.container?.isOfProject == true
     if let text = request.metrics {
       guard let place = MetricsPath(text, port: request.port) else {
-        throw AdminFailure(code: .invalid, message: "metrics are at PORT or PORT/PATH, like 9090/metrics, not at '\(text)'")
+        throw AdminFailure.invalid("metrics are at PORT or PORT/PATH, like 9090/metrics, not at '\(text)'")
       }
       metrics = place
     }
@@ -108,25 +108,20 @@ extension WorkloadRegistration {
   private static func serviceChecks(of request: WorkloadRequest) throws -> [ServiceCheck] {
     let written = (request.serviceChecks ?? [:]).sorted { $0.key < $1.key }
     if let key = request.labels.keys.first(where: FailoverLabels.isResult) {
-      throw AdminFailure(code: .invalid, message: "the label \(key) holds the result of a check: use --service-check")
+      throw AdminFailure.invalid("the label \(key) holds the result of a check: use --service-check")
     }
     guard written.count <= WorkloadLimits.serviceChecksMax else {
-      throw AdminFailure(
-        code: .invalid, message: "a workload has at most \(WorkloadLimits.serviceChecksMax) of --service-check")
+      throw AdminFailure.invalid("a workload has at most \(WorkloadLimits.serviceChecksMax) of --service-check")
     }
     return try written.map { name, text in
       guard let service = try? DNSLabel(name), text.contains("/"),
         let place = MetricsPath(text, port: request.healthPort ?? request.port)
       else {
-        throw AdminFailure(
-          code: .invalid, message: "--service-check is SERVICE=PORT/PATH, like db=8008/primary, not '\(name)=\(text)'")
+        throw AdminFailure.invalid("--service-check is SERVICE=PORT/PATH, like db=8008/primary, not '\(name)=\(text)'")
       }
       guard name != request.service else {
-        throw AdminFailure(
-          code: .invalid,
-          message:
-            "--service-check \(name) names the workload's own service; give --service another name, which stands for all members"
-        )
+        throw AdminFailure.invalid(
+          "--service-check \(name) names the workload's own service; give --service another name, which stands for all members")
       }
       return ServiceCheck(service: service, port: place.port, path: place.path)
     }
@@ -136,7 +131,7 @@ extension WorkloadRegistration {
   mutating func join(_ name: String?, container: ContainerInterfaces?) throws -> PrivateNetwork? {
     guard let name else { return nil }
     guard let process, let application = IPAddress(address) else {
-      throw AdminFailure(code: .invalid, message: "the network of an application is registered over the admin socket")
+      throw AdminFailure.invalid("the network of an application is registered over the admin socket")
     }
     do throws(SystemError) {
       let network = try PrivateNetworks.join(from: name, of: process, application: application, container: container)
@@ -164,9 +159,8 @@ extension HealthCheck {
   fileprivate mutating func limitRights(to peer: PeerCredentials?) throws {
     guard case .command = method, let peer, peer.user != 0, peer.user != getuid() else { return }
     guard getuid() == 0 else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "a command that asks for health would run with the rights of the node: ask by --health-path or --health-grpc")
+      throw AdminFailure.invalid(
+        "a command that asks for health would run with the rights of the node: ask by --health-path or --health-grpc")
     }
     rights = Rights(user: peer.user, group: peer.group)
   }
@@ -175,10 +169,10 @@ extension HealthCheck {
     let isListening = request.healthListening == true
     let ways = [request.healthPath != nil, request.healthGRPC != nil, request.healthCommand != nil].count { $0 }
     guard ways == 0 || !isListening else {
-      throw AdminFailure(code: .invalid, message: "--health-listening asks the application nothing: leave out the other check")
+      throw AdminFailure.invalid("--health-listening asks the application nothing: leave out the other check")
     }
     guard ways <= 1 else {
-      throw AdminFailure(code: .invalid, message: "a health check asks by HTTP, by gRPC or by a command, not by several")
+      throw AdminFailure.invalid("a health check asks by HTTP, by gRPC or by a command, not by several")
     }
     if let command = request.healthCommand {
       let bytes = command.reduce(0) { $0 + $1.utf8.count + 1 }
@@ -186,10 +180,8 @@ extension HealthCheck {
         bytes <= WorkloadLimits.commandBytesMax,
         command.allSatisfy({ !$0.utf8.contains(0) })
       else {
-        throw AdminFailure(
-          code: .invalid,
-          message:
-            "the command of a health check has 1 to \(WorkloadLimits.commandArgumentsMax) arguments of \(WorkloadLimits.commandBytesMax) bytes"
+        throw AdminFailure.invalid(
+          "the command of a health check has 1 to \(WorkloadLimits.commandArgumentsMax) arguments of \(WorkloadLimits.commandBytesMax) bytes"
         )
       }
       self.init(.command(command))
@@ -199,13 +191,13 @@ extension HealthCheck {
       self.init(request.healthGRPC.map { .grpc(service: $0) } ?? request.healthPath.map { .http(path: $0) } ?? .tcp)
     }
     guard request.healthPort != 0, request.healthPort == nil || request.healthCommand == nil else {
-      throw AdminFailure(code: .invalid, message: "--health-port is a port from 1 to 65535, and not for --health-exec")
+      throw AdminFailure.invalid("--health-port is a port from 1 to 65535, and not for --health-exec")
     }
     port = request.healthPort
     func duration(_ seconds: Double?, _ fallback: Duration) throws -> Duration {
       guard let seconds else { return fallback }
       guard seconds >= 0.01, seconds <= 86_400 else {
-        throw AdminFailure(code: .invalid, message: "times of the health check lie between 10 ms and a day")
+        throw AdminFailure.invalid("times of the health check lie between 10 ms and a day")
       }
       return .milliseconds(Int64(seconds * 1000))
     }

@@ -44,8 +44,7 @@ extension WorkloadRequest {
 
   private mutating func take(_ check: WorkloadGroup.Check) throws {
     func refuse(_ what: String) -> AdminFailure {
-      AdminFailure(
-        code: .invalid, message: "the probe of the WorkloadGroup \(what): say another with --health-path or --health-exec")
+      AdminFailure.invalid("the probe of the WorkloadGroup \(what): say another with --health-path or --health-exec")
     }
     func own(_ asked: UInt16) throws {
       guard asked == port else { throw refuse("asks port \(asked), and the workload listens on \(port)") }
@@ -71,11 +70,4 @@ extension WorkloadRequest {
 extension Duration {
   /// nil for zero, which stands for no time of its own.
   fileprivate var inWholeSeconds: Double? { self == .zero ? nil : Double(components.seconds) }
-}
-
-extension WorkloadRequest {
-  /// The protocol that a port's name declares, as in Kubernetes: `grpc`, `http-admin`.
-  public static func protocolName(ofPortNamed name: String, _ number: UInt16) -> String {
-    PortProtocol(portName: name, number: number).rawValue
-  }
 }

@@ -9,7 +9,7 @@ extension WorkloadRequest {
     let named = ["app": service, "version": version].merging(labels) { $1 }.sorted { $0.key < $1.key }
     for (key, value) in named where !isReturning {
       if let problem = NameForm.labelProblem(key: key, value: value) {
-        throw AdminFailure(code: .invalid, message: "a label of the workload: \(problem)")
+        throw AdminFailure.invalid("a label of the workload: \(problem)")
       }
     }
     let texts: [(what: String, values: [String?])] = [
@@ -20,7 +20,7 @@ extension WorkloadRequest {
     ]
     for (what, values) in texts {
       for case let text? in values where text.unicodeScalars.contains(where: \.steersTerminals) {
-        throw AdminFailure(code: .invalid, message: "\(what) has a control character: '\(text.prefix(80))'")
+        throw AdminFailure.invalid("\(what) has a control character: '\(text.prefix(80))'")
       }
     }
   }

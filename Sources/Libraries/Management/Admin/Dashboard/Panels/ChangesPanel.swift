@@ -60,7 +60,7 @@ struct ChangesPanel {
     do throws(RouteWeights.Refusal) {
       let weights = try RouteWeights(wanted)
       text = try source(of: weights, request, in: control)
-    } catch { throw AdminFailure(code: .invalid, message: "\(error)") }
+    } catch { throw AdminFailure.invalid("\(error)") }
     return try await submit(.apply([ConfigSource(name: "", text: text)], isStrict: false), on: request.revision)
   }
 

@@ -37,10 +37,7 @@ actor ConfigurationReview {
       }
       found += analyzer.findings(in: input)
     }
-    var seen: Set<Finding> = []
-    let told = found.map(\.asAnalyzed).filter {
-      $0.severity >= .warning && !$0.source.isEmpty && !input.suppresses($0) && seen.insert($0).inserted
-    }
-    return Dictionary(grouping: told, by: \.source)
+    let told = found.map(\.asAnalyzed).filter { $0.severity >= .warning && !$0.source.isEmpty && !input.suppresses($0) }
+    return Dictionary(grouping: told.removingRepeats(), by: \.source)
   }
 }

@@ -7,6 +7,11 @@ struct DashboardTable {
   private(set) var json: [UInt8] = []
   private var isFirst = true
 
+  init() {}
+
+  /// Begins the object of a response. Its other members are named lists, which belong to this shape of the map.
+  init(shape: UInt32) { json = Array("{\"shape\":\(shape)".utf8) }
+
   private mutating func begin() {
     if !isFirst { json.append(0x2C) }
     isFirst = false
@@ -48,16 +53,14 @@ struct DashboardTable {
     json.append(0x5D)
   }
 
-  /// An answer of some lists by their names, and the number of the shape that they are of.
-  static func answer(shape: UInt32, _ lists: [(name: String, list: (inout DashboardTable) -> Void)]) -> HTTPResponse {
-    var table = DashboardTable()
-    table.json += "{\"shape\":\(shape)".utf8
-    for (name, list) in lists {
-      table.json += ",\"\(name)\":".utf8
-      table.isFirst = true
-      table.list(list)
-    }
-    return HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/json")], body: table.json + [0x7D])
+  mutating func list(named name: String, _ body: (inout DashboardTable) -> Void) {
+    json += ",\"\(name)\":".utf8
+    isFirst = true
+    list(body)
+  }
+
+  var response: HTTPResponse {
+    HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/json")], body: json + "}".utf8)
   }
 
   /// A number as people read it: three figures.

@@ -71,40 +71,32 @@ struct MapPanel {
     let overview = await node.state.overview.overview()
     let members = node.cluster.view.members.filter { $0.state != .left }
     let hosts = Dictionary(members.flatMap { member in member.hosts.all.map { ($0, member.name.string) } }) { min($0, $1) }
-    return DashboardTable.answer(
-      shape: overview.shape,
-      [
-        (
-          "services",
-          { table in
-            for service in overview.graph.services {
-              table.list { row in
-                row.text(service.party.namespace)
-                row.text(service.party.name)
-                row.text("\(service.party.kind)")
-                // A service without versions is shown with one unnamed version.
-                row.list { list in
-                  for version in service.versions.isEmpty ? [""] : service.versions.map(\.name) { list.text(version) }
-                }
-                if service.party.kind == .outside, let host = hosts[AddressForm.unbracketed(service.party.name)] {
-                  row.text(host)
-                }
-              }
-            }
+    var table = DashboardTable(shape: overview.shape)
+    table.list(named: "services") { table in
+      for service in overview.graph.services {
+        table.list { row in
+          row.text(service.party.namespace)
+          row.text(service.party.name)
+          row.text("\(service.party.kind)")
+          // A service without versions is shown with one unnamed version.
+          row.list { list in
+            for version in service.versions.isEmpty ? [""] : service.versions.map(\.name) { list.text(version) }
           }
-        ),
-        (
-          "calls",
-          { table in
-            for line in overview.graph.lines {
-              table.list { row in
-                row.whole(line.from)
-                row.whole(line.to)
-              }
-            }
+          if service.party.kind == .outside, let host = hosts[AddressForm.unbracketed(service.party.name)] {
+            row.text(host)
           }
-        ),
-      ])
+        }
+      }
+    }
+    table.list(named: "calls") { table in
+      for line in overview.graph.lines {
+        table.list { row in
+          row.whole(line.from)
+          row.whole(line.to)
+        }
+      }
+    }
+    return table.response
   }
 
   /// In the order of the shape that they name. `calls`: requests a second, percent that fail, p99 in milliseconds, 0 where some travel in
@@ -114,40 +106,32 @@ struct MapPanel {
   func numbers() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
     let (graph, health) = (overview.graph, overview.health)
-    return DashboardTable.answer(
-      shape: overview.shape,
-      [
-        (
-          "calls",
-          { table in
-            for (line, level) in zip(graph.lines, health.lines) {
-              table.list { row in
-                row.add(line.flow)
-                row.whole(line.isOpen ? 0 : 2)
-                row.whole(level.rawValue)
-              }
-            }
+    var table = DashboardTable(shape: overview.shape)
+    table.list(named: "calls") { table in
+      for (line, level) in zip(graph.lines, health.lines) {
+        table.list { row in
+          row.add(line.flow)
+          row.whole(line.isOpen ? 0 : 2)
+          row.whole(level.rawValue)
+        }
+      }
+    }
+    table.list(named: "services") { table in
+      for (index, service) in graph.services.enumerated() {
+        table.list { row in
+          row.whole(health.services[index].rawValue)
+          row.add(service.flow)
+          row.whole(service.endpointsUp)
+          row.whole(service.endpoints)
+          row.list { list in
+            for share in service.versions.isEmpty ? [100] : graph.shares(of: index) { list.number(share) }
           }
-        ),
-        (
-          "services",
-          { table in
-            for (index, service) in graph.services.enumerated() {
-              table.list { row in
-                row.whole(health.services[index].rawValue)
-                row.add(service.flow)
-                row.whole(service.endpointsUp)
-                row.whole(service.endpoints)
-                row.list { list in
-                  for share in service.versions.isEmpty ? [100] : graph.shares(of: index) { list.number(share) }
-                }
-                if service.endpointsUp < service.endpoints { row.addEndpoints(of: service, overview.endpoints) }
-              }
-            }
-          }
-        ),
-        ("refusals", { table in for refusal in overview.traffic.refusals { table.add(refusal) } }),
-      ])
+          if service.endpointsUp < service.endpoints { row.addEndpoints(of: service, overview.endpoints) }
+        }
+      }
+    }
+    table.list(named: "refusals") { table in for refusal in overview.traffic.refusals { table.add(refusal) } }
+    return table.response
   }
 }
 
