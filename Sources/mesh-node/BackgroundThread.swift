@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Primitives
 import Synchronization
 
 /// A thread for blocking work.
@@ -30,19 +31,13 @@ final class BackgroundThread: Sendable {
 
   /// Waits until the body has returned.
   func join() {
-    let ending = thread.withLock { thread in
-      defer { thread = nil }
-      return thread
-    }
-    if let ending { pthread_join(ending, nil) }
+    if let ending = thread.withLock({ $0.take() }) { pthread_join(ending, nil) }
   }
 }
 
 /// Blocks the calling thread.
 func pause(_ duration: Duration) {
-  var request = timespec()
-  let nanoseconds = max(0, duration.components.seconds * 1_000_000_000 + duration.components.attoseconds / 1_000_000_000)
-  request.tv_sec = Int(nanoseconds / 1_000_000_000)
-  request.tv_nsec = Int(nanoseconds % 1_000_000_000)
+  let nanoseconds = Int(max(0, duration.nanosecondsClamped))
+  var request = timespec(tv_sec: nanoseconds / 1_000_000_000, tv_nsec: nanoseconds % 1_000_000_000)
   nanosleep(&request, nil)
 }

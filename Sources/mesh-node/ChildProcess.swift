@@ -85,10 +85,7 @@ func currentEnvironment() -> [String: String] {
 func withCStrings<Result>(
   _ strings: [String], _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>) -> Result
 ) -> Result {
-  var pointers: [UnsafeMutablePointer<CChar>?] = strings.map { strdup($0) } + [nil]
+  let pointers: [UnsafeMutablePointer<CChar>?] = strings.map { strdup($0) } + [nil]
   defer { for pointer in pointers { free(pointer) } }
-  return pointers.withUnsafeMutableBufferPointer { buffer in
-    // The array always holds the terminating nil, so it has a base address.
-    buffer.baseAddress.map { body(UnsafePointer($0)) } ?? body(UnsafePointer(UnsafeMutablePointer.allocate(capacity: 1)))
-  }
+  return body(pointers)
 }

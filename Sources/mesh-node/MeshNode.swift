@@ -71,15 +71,13 @@ struct MeshNode {
     } catch let error as AdminFailure {
       Terminal.errorLine(Terminal.styled("error: ", .red) + error.message)
       for line in findingLines(error.findings) { Terminal.errorLine(line) }
-      ExitStatus.failed.endProcess()
     } catch let error as CommandFailure {
       Terminal.errorLine(Terminal.styled("error: ", .red) + error.message)
       if let advice = error.advice?() { Terminal.errorLine(advice) }
-      ExitStatus.failed.endProcess()
     } catch {
       Terminal.errorLine(Terminal.styled("error: ", .red) + "\(error)")
-      ExitStatus.failed.endProcess()
     }
+    ExitStatus.failed.endProcess()
   }
 
   private static func takeLeadingOptions(_ words: inout [String]) -> [String] {

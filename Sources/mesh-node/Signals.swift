@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Primitives
 
 /// Signals as a descriptor to poll. Installed on the main thread before any other thread starts, so all inherit the mask.
 enum Signals {
@@ -26,13 +27,7 @@ enum Signals {
   /// Waits until a descriptor is readable or `timeout` has passed.
   static func wait(on descriptors: [Int32], timeout: Duration) {
     var polled = (descriptors + [descriptor]).filter { $0 >= 0 }.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-    let milliseconds = Int32(max(0, min(timeout.inMillisecondsRoundedUp, 60_000)))
+    let milliseconds = Int32(max(0, min(timeout.inMilliseconds.rounded(.up), 60_000)))
     _ = poll(&polled, nfds_t(polled.count), milliseconds)
-  }
-}
-
-extension Duration {
-  fileprivate var inMillisecondsRoundedUp: Int64 {
-    components.seconds * 1000 + (components.attoseconds + 999_999_999_999_999) / 1_000_000_000_000_000
   }
 }

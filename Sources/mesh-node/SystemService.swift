@@ -12,11 +12,11 @@ struct SystemService {
   private static let journalLines = 8
 
   init(_ arguments: Arguments) throws {
-    timeout = try arguments.duration("timeout", default: .seconds(30))
+    timeout = try arguments.duration("timeout") ?? .seconds(30)
     guard (arguments.value("config") ?? InstalledNode.clusterFile) == InstalledNode.clusterFile else {
       throw UsageError("the service reads \(InstalledNode.clusterFile); leave out --config")
     }
-    guard fileExists("/run/systemd/system"), fileExists(InstalledNode.configurationDirectory) else {
+    guard Systemctl.isRunning, fileExists(InstalledNode.configurationDirectory) else {
       throw CommandFailure(
         """
         this needs systemd and the package mesh-node.deb or mesh-node.rpm
@@ -64,12 +64,12 @@ struct SystemService {
         try await start(file) { isDone($0) || (source != nil && $0.consensus.leader != nil && $0.uptimeSeconds > 5) }, restored
       )
     } catch {
-      try? systemctl("stop")
+      try? Systemctl.run("stop", InstalledNode.unit)
       unlink(path)
       if restored != nil {
         try? file.asOwner { try FileManager.default.removeItem(atPath: file.dataDirectory(of: file.nodes[0])) }
       }
-      throw (error as? StartFailure).map { CommandFailure($0.description) } ?? error
+      throw error
     }
   }
 
@@ -93,9 +93,9 @@ struct SystemService {
     let node = file.nodeOfThisHost
     let client = Self.client(of: file)
     Terminal.errorLine("starting node \(node.name) at \(node.address) …")
-    try? systemctl("reset-failed")
-    try systemctl("enable")
-    do { try systemctl("restart") } catch { throw failure("node \(node.name) did not start") }
+    try? Systemctl.run("reset-failed", InstalledNode.unit)
+    try Systemctl.run("enable", InstalledNode.unit)
+    do { try Systemctl.run("restart", InstalledNode.unit) } catch { throw failure("node \(node.name) did not start") }
     let deadline = ContinuousClock.now + timeout
     while ContinuousClock.now < deadline {
       if let status = try? client.call(AdminAPI.status), isDone(status) { return status }
@@ -110,5 +110,4 @@ struct SystemService {
     return CommandFailure((["\(summary); the end of its log:"] + lines + ["see also: mesh-node check"]).joined(separator: "\n"))
   }
 
-  private func systemctl(_ verb: String) throws { try ChildProcess.output(of: ["systemctl", verb, InstalledNode.unit]) }
 }

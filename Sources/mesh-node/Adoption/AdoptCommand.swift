@@ -26,7 +26,7 @@ extension Command {
     ]
   ) { arguments in
     let (wishes, format) = (try AdoptionWishes(arguments), try arguments.format)
-    let timeout = try arguments.duration("timeout", default: .seconds(120))
+    let timeout = try arguments.duration("timeout") ?? .seconds(120)
     guard geteuid() == 0 else { throw CommandFailure("only root sees the sockets of all programs: sudo mesh-node adopt") }
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; start each application with: mesh-node run --capture host -- COMMAND")
@@ -44,8 +44,8 @@ extension Command {
       try await step.run(surveyor, timeout: timeout)
       plan.steps[index].done = true
     }
-    if format == .table, !plan.steps.isEmpty { Terminal.line("adopted: \(plan.steps.map(\.service).joined(separator: ", "))") }
     if format == .table, !plan.steps.isEmpty {
+      Terminal.line("adopted: \(plan.steps.map(\.service).joined(separator: ", "))")
       Terminal.line(
         "before default deny, give operators an identity: mesh-node allow \(surveyor.namespace)/operator --everywhere --dry-run"
       )

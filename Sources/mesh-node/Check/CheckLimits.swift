@@ -12,4 +12,6 @@ enum CheckLimits {
   static let diskMebibytesMin = 1
   /// Room for the largest configuration with its log and snapshot.
   static let diskMebibytesAdvised = 1_024
+  /// The reasons that `check` gives for hardening, in one line; `harden` shows all.
+  static let openFindingsShown = 3
 }

@@ -21,8 +21,3 @@ enum HardeningChecks {
     return others + [state] + named.map { .warning(.rights, "\($0.subject): \($0.reason)", fix: $0.remedy) }
   }
 }
-
-extension CheckLimits {
-  /// They share one line; `harden` shows all.
-  fileprivate static let openFindingsShown = 3
-}

@@ -1,4 +1,6 @@
 import Admin
+import MeshObjects
+import Primitives
 
 extension AdminClient {
   /// Other writers may win this often in a row. Each loss costs a few milliseconds.
@@ -16,5 +18,17 @@ extension AdminClient {
       }
     }
     throw CommandFailure("others keep changing the configuration, so this change was not made; try again")
+  }
+
+  /// Applies the sources. With a `revision`, the node refuses them if the configuration has changed since.
+  @discardableResult
+  func apply(
+    _ sources: [ConfigSource], in namespace: String = "default", at revision: UInt64? = nil, isDryRun: Bool = false,
+    waits: Bool = true, within timeout: Duration = .seconds(10)
+  ) throws -> ApplyReport {
+    var request = ApplyRequest(
+      sources: sources, dryRun: isDryRun, wait: waits, timeoutMilliseconds: Int(timeout.inMilliseconds), namespace: namespace)
+    request.expectedRevision = revision
+    return try call(AdminAPI.apply, request, timeout: timeout + .seconds(5))
   }
 }

@@ -2,6 +2,7 @@ import Admin
 import CLinux
 import Cluster
 import Glibc
+import Networking
 import Nodes
 import Primitives
 
@@ -71,19 +72,11 @@ struct AdminSocket: Sendable {
     let directoryDescriptor = cl_open_directory(directory)
     guard directoryDescriptor >= 0 else { throw failure(-directoryDescriptor) }
     defer { close(directoryDescriptor) }
-    var address = sockaddr_un()
-    address.sun_family = sa_family_t(AF_UNIX)
-    let path = Array("/proc/self/fd/\(directoryDescriptor)/\(name)".utf8)
-    guard path.count < MemoryLayout.size(ofValue: address.sun_path) else {
+    let address = SocketAddress.unix(path: "/proc/self/fd/\(directoryDescriptor)/\(name)")
+    guard let code = address.withSockaddr({ Glibc.connect(descriptor, $0, $1) == 0 ? 0 : errno }) else {
       throw CommandFailure("socket name too long: \(name)")
     }
-    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
-    let result = withUnsafePointer(to: &address) {
-      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-        Glibc.connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
-      }
-    }
-    guard result == 0 else { throw failure(errno) }
+    guard code == 0 else { throw failure(code) }
   }
 
   private func failure(_ code: Int32) -> CommandFailure {

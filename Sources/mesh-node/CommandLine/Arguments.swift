@@ -108,17 +108,19 @@ struct Arguments: Sendable {
   }
 
   /// A decimal option within bounds.
-  func number(_ name: String, default fallback: UInt64, in range: ClosedRange<UInt64>) throws(UsageError) -> UInt64 {
-    guard let text = value(name) else { return fallback }
+  func number(_ name: String, in range: ClosedRange<UInt64>) throws(UsageError) -> UInt64? {
+    guard let text = value(name) else { return nil }
     guard let number = parseDecimal(text.utf8), range.contains(number) else {
       throw UsageError("--\(name) is a number from \(range.lowerBound) to \(range.upperBound), not '\(text)'")
     }
     return number
   }
 
+  func port(_ name: String) throws(UsageError) -> UInt16? { try number(name, in: 1...65_535).map { UInt16($0) } }
+
   /// A time such as `500ms`, `1.5h`, `1h30m` or `7d`.
-  func duration(_ name: String, default fallback: Duration) throws(UsageError) -> Duration {
-    guard let text = value(name) else { return fallback }
+  func duration(_ name: String) throws(UsageError) -> Duration? {
+    guard let text = value(name) else { return nil }
     let units: [Substring: Double] = ["ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
     var (rest, milliseconds) = (text[...], 0.0)
     repeat {

@@ -20,9 +20,7 @@ extension Command {
         "expected services, services absent or services forget SERVICE; specify a node with --node, a namespace with -n")
     }
     let request = ForgetServiceRequest(name: operands[1], namespace: arguments.value("namespace") ?? "default")
-    let reply = try AdminClient(arguments).call(AdminAPI.forgetService, request, timeout: .seconds(30))
-    try show(reply, as: arguments.format)
-    return .done
+    return try report(AdminClient(arguments).call(AdminAPI.forgetService, request, timeout: .seconds(30)), arguments)
   }
 }
 

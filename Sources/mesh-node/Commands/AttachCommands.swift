@@ -91,7 +91,7 @@ extension Command {
     for (namespace, name) in services {
       if let warning = await client?.forgetDetached(name, in: namespace) { warnings.append(warning) }
     }
-    for warning in warnings { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
+    for warning in warnings { Terminal.warn(warning) }
     var lines = (units.map(\.unit) + containers.map(\.selector.description)).map { "\($0) is detached" }
     let status = try? client?.call(AdminAPI.status)
     let replaced = (status?.replacedProcesses ?? []).compactMap(\.connections).reduce(0, +)
@@ -126,13 +126,8 @@ extension Command {
     return try report(["\(name): \(message)"], arguments)
   }
 
-  private static func requireRoot(_ arguments: Arguments) throws {
+  static func requireRoot(_ arguments: Arguments) throws {
     guard geteuid() == 0 else { throw CommandFailure("only root can do this: sudo mesh-node \(arguments.command) …") }
-  }
-
-  private static func report(_ lines: [String], _ arguments: Arguments) throws -> ExitStatus {
-    try show(["message": lines.joined(separator: "\n")], as: arguments.format) { _ in lines }
-    return .done
   }
 
   private static func attachUnit(_ named: AttachedUnit, _ arguments: Arguments) throws -> ExitStatus {
@@ -196,7 +191,7 @@ extension Command {
     }
     let client = try AdminClient(arguments)
     var request = try WorkloadRequest(arguments)
-    let process = pid_t(try arguments.number("pid", default: 0, in: 1...UInt64(pid_t.max)))
+    let process = pid_t(try arguments.number("pid", in: 1...UInt64(pid_t.max)) ?? 0)
     guard request.ports.isEmpty || NetworkNamespace(ofProcess: process)?.isRootless != true else {
       throw CommandFailure("the container of process \(process) \(Container.rootless)")
     }

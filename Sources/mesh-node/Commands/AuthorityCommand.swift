@@ -22,21 +22,17 @@ extension Command {
     ]
   ) { arguments in
     let client = try AdminClient(arguments)
+    let request: AuthorityRequest
     switch arguments.operands {
     case []:
       try show(client.call(AdminAPI.authority), as: arguments.format, table: authorityLines)
       return .done
-    case ["built-in"]: return try change(AuthorityRequest(files: nil), client, arguments.format)
+    case ["built-in"]: request = AuthorityRequest(files: nil)
     case let words where words.count == 2 && words[0] == "use":
-      return try change(AuthorityRequest(files: authorityFiles(in: words[1])), client, arguments.format)
+      request = AuthorityRequest(files: try authorityFiles(in: words[1]))
     default: throw UsageError("expected ca, ca use FOLDER or ca built-in")
     }
-  }
-
-  private static func change(_ request: AuthorityRequest, _ client: AdminClient, _ format: OutputFormat) throws -> ExitStatus {
-    let answer = try client.call(AdminAPI.useAuthority, request, timeout: .seconds(90))
-    try show(answer, as: format)
-    return .done
+    return try report(client.call(AdminAPI.useAuthority, request, timeout: .seconds(90)), arguments)
   }
 
   private static func authorityFiles(in folder: String) throws -> [String: Data] {

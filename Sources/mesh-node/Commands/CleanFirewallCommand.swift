@@ -12,7 +12,6 @@ extension Command {
   ) { arguments in
     let changes = try SavedFirewall.removeMeshTables(from: arguments.operands)
     let lines = changes.isEmpty ? ["no saved firewall has tables of the mesh"] : changes
-    try show(["message": lines.joined(separator: "\n")], as: arguments.format) { _ in lines }
-    return .done
+    return try report(lines, arguments)
   }
 }

@@ -38,7 +38,7 @@ extension Command {
       timeoutOption, namespaceOption,
     ] + trialOptions
   ) { arguments in
-    let timeout = try arguments.duration("timeout", default: .seconds(10))
+    let timeout = try arguments.duration("timeout") ?? .seconds(10)
     let request = ApplyRequest(
       sources: try ConfigSources.read(arguments.allValues("filename"), isRecursive: arguments.flag("recursive")),
       dryRun: arguments.flag("dry-run"),
@@ -67,7 +67,7 @@ extension Command {
       timeoutOption, namespaceOption,
     ]
   ) { arguments in
-    let timeout = try arguments.duration("timeout", default: .seconds(10))
+    let timeout = try arguments.duration("timeout") ?? .seconds(10)
     let files = arguments.allValues("filename")
     let names =
       arguments.value("selector") != nil || arguments.flag("all")
@@ -137,15 +137,13 @@ enum ConfigSources {
   /// kubectl takes several files with commas between them.
   private static func several(_ path: String) -> [String] {
     let parts = path.split(separator: ",").map(String.init)
-    return parts.count > 1 && !exists(path) && parts.allSatisfy(exists) ? parts : [path]
+    return parts.count > 1 && !fileExists(path) && parts.allSatisfy(fileExists) ? parts : [path]
   }
-
-  private static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
   static func folder(_ path: String, _ isRecursive: Bool) throws -> [String] {
     do { return try SeedConfiguration.files(at: path, isRecursive: isRecursive) } catch {
       let slashes = String(path.map { $0 == "\\" ? "/" : $0 })
-      let isMeant = slashes != path && exists(slashes)
+      let isMeant = slashes != path && fileExists(slashes)
       throw CommandFailure("\(error)" + (isMeant ? "; did you mean \(slashes)?" : ""))
     }
   }

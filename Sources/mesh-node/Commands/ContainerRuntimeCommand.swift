@@ -23,8 +23,9 @@ extension Command {
     ],
     options: [.flag("dry-run", "say what would change")]
   ) { arguments in
-    guard geteuid() == 0 else { throw CommandFailure("only root can do this: sudo mesh-node container-runtime …") }
-    let (format, isDryRun, operands) = (try arguments.format, arguments.flag("dry-run"), arguments.operands)
+    try requireRoot(arguments)
+    let isDryRun = arguments.flag("dry-run")
+    let operands = arguments.operands
     var lines: [String] = []
     switch (operands.first, operands.count) {
     case ("install", 1):
@@ -49,7 +50,6 @@ extension Command {
       try ContainerHold().holdInDocker(bundle: operands[1], signal: operands.dropFirst(2).first.map { Int32($0) ?? 0 })
     default: throw UsageError("expected container-runtime install or container-runtime remove")
     }
-    try show(["message": lines.joined(separator: "\n")], as: format) { _ in lines }
-    return .done
+    return try report(lines, arguments)
   }
 }

@@ -31,7 +31,7 @@ extension Command {
       }
       folder.add(from: client, node: member.name, parts: ["state", "proxy", "log", "metrics"])
     }
-    let written = try await folder.pack(to: path, missing: folder.missing)
+    let written = try await folder.pack(to: path)
     try show(written, as: arguments.format) { written in
       ["wrote \(written.file): \(folder.nodes.count) of \(members.count) nodes, \(written.bytes) bytes"]
         + written.missing.map { "missing: \(Terminal.clean($0))" }
@@ -40,11 +40,8 @@ extension Command {
   }
 
   private static func timeStamp() -> String {
-    var now = time(nil)
-    var parts = tm()
-    gmtime_r(&now, &parts)
-    func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
-    return "\(parts.tm_year + 1900)\(two(parts.tm_mon + 1))\(two(parts.tm_mday))-\(two(parts.tm_hour))\(two(parts.tm_min))"
+    let digits = AdminTime.text(seconds: Int64(time(nil))).filter(\.isNumber)
+    return "\(digits.prefix(8))-\(digits.dropFirst(8).prefix(4))"
   }
 }
 
@@ -103,7 +100,7 @@ private final class DiagnosisFolder {
     } catch { throw CommandFailure("writing the report below \(base): \(error)") }
   }
 
-  func pack(to path: String, missing: [String]) async throws -> Written {
+  func pack(to path: String) async throws -> Written {
     do {
       try createDirectories("\(base)/\(name)")
       let text = missing.isEmpty ? "nothing is missing\n" : missing.joined(separator: "\n") + "\n"

@@ -21,7 +21,7 @@ extension Command {
     let query = try ObjectQuery(arguments)
     guard !query.names.isEmpty else { throw UsageError("specify what to edit: mesh-node edit KIND NAME") }
     let format = try arguments.format
-    let timeout = try arguments.duration("timeout", default: .seconds(10))
+    let timeout = try arguments.duration("timeout") ?? .seconds(10)
     let client = try AdminClient(arguments)
     let objects = try query.objects(client)
     try query.checkAllThere(objects)

@@ -39,7 +39,7 @@ extension Command {
     guard let last = arguments.operands.last, arguments.operands.count <= 2 else {
       throw UsageError("specify the request: [METHOD] URL, for example GET http://reviews:9080/reviews/0")
     }
-    let gateway = try arguments.value("gateway").map { _ in UInt16(try arguments.number("gateway", default: 0, in: 1...65535)) }
+    let gateway = try arguments.port("gateway")
     let (from, caller) = (arguments.value("from"), arguments.value("as"))
     guard (from == nil && caller == nil) != (gateway == nil) else {
       throw UsageError("specify the sender: --from WORKLOAD, --as WHO, or --gateway PORT")
@@ -95,8 +95,7 @@ extension Command {
 
   static func warn(ofMissing nodes: [MissingNode]) {
     for node in nodes {
-      Terminal.errorLine(
-        Terminal.styled("warning: ", .yellow) + "what \(node.name) has seen is missing: \(Terminal.clean(node.problem))")
+      Terminal.warn("what \(node.name) has seen is missing: \(Terminal.clean(node.problem))")
     }
   }
 

@@ -156,9 +156,7 @@ private struct GatewayCommand {
     var adopted = AdoptedClasses(ChangeSet(stored.map { ConfigSource(name: key.name, text: $0.yaml) }).objects.first)
     adopted.names = adopted.names.filter(AdoptedClasses.isClassName)
     if adopts { adopted.names.formUnion(classes) } else { adopted.names.subtract(classes) }
-    let request = ApplyRequest(
-      sources: [ConfigSource(name: key.name, text: adopted.yaml)], dryRun: false, wait: true, timeoutMilliseconds: 30_000,
-      namespace: key.namespace)
-    return try conclude(client.call(AdminAPI.apply, request, timeout: .seconds(35)), as: format, dryRun: false, waited: true)
+    let report = try client.apply([ConfigSource(name: key.name, text: adopted.yaml)], in: key.namespace, within: .seconds(30))
+    return try conclude(report, as: format, dryRun: false, waited: true)
   }
 }

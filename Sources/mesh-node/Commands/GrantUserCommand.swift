@@ -40,8 +40,7 @@ extension Command {
         Arguments(place + arguments.allValues("output").map { "--output=\($0)" }, for: .reload))
     }
     lines.append("it applies from the node's next start, or after: mesh-node reload")
-    try show(["message": lines.joined(separator: "\n")], as: arguments.format) { _ in lines }
-    return .done
+    return try report(lines, arguments)
   }
 
   private static func add(_ grant: WorkloadGrant, toFile path: String) throws {
@@ -49,10 +48,8 @@ extension Command {
     guard access(path, W_OK) == 0, stat(path, &status) == 0 else {
       throw CommandFailure("\(HostUser.current) may not change \(path); use sudo")
     }
-    do {
-      let text = try ClusterFile.adding(grant, to: readFile(path, bytesMax: Int(status.st_size)), path: path)
-      try replaceFile(path, with: text, mode: status.st_mode & 0o777)
-    } catch { throw CommandFailure("\(error)") }
+    let text = try ClusterFile.adding(grant, to: readFile(path, bytesMax: Int(status.st_size)), path: path)
+    try replaceFile(path, with: text, mode: status.st_mode & 0o777)
     // The node's user has to read the new file, too.
     guard chmod(path, status.st_mode & 0o777) == 0, chown(path, status.st_uid, status.st_gid) == 0 else {
       throw CommandFailure("\(path) has the grant, but not its former owner: \(errorText(errno))")

@@ -17,9 +17,7 @@ extension Command {
       .flag("yes", "harden the cluster, and wait until all live nodes enforce it"),
       .flag("undo", "turn the hardened mode off again"),
     ]
-  ) { try runHarden($0) }
-
-  private static func runHarden(_ arguments: Arguments) throws -> ExitStatus {
+  ) { arguments in
     let (hardens, opens) = (arguments.flag("yes"), arguments.flag("undo"))
     if hardens, opens { throw UsageError("--yes hardens the cluster and --undo opens it; give one of them") }
     let (client, format) = (try AdminClient(arguments), try arguments.format)
@@ -67,9 +65,4 @@ extension HardeningReport {
     }
     return lines.isEmpty ? [] : [Terminal.styled(title, .bold)] + lines.map(Terminal.clean)
   }
-}
-
-extension CommandLineLimits {
-  /// In one line of `harden`; JSON has all.
-  fileprivate static let namedNodesMax = 5
 }

@@ -124,7 +124,7 @@ private struct Kubeconfig {
     }
     // A team has no access to the admin socket, from which other files get their certificates.
     isEmbedded = arguments.flag("embed") || !namespaces.isEmpty
-    let lifetime = try arguments.duration("lifetime", default: .seconds(isEmbedded ? 24 * 3600 : 3600))
+    let lifetime = try arguments.duration("lifetime") ?? .seconds(isEmbedded ? 24 * 3600 : 3600)
     var request = KubernetesAccessRequest(
       publicKey: Base64.encode(key.publicKey.der), user: arguments.value("user"), role: role,
       readsSecrets: arguments.flag("secrets"),

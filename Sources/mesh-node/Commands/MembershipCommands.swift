@@ -49,8 +49,8 @@ extension Command {
         throw UsageError("--worker and --allow go together: token create --worker --allow NAMESPACE[/ACCOUNT]")
       }
       let request = TokenRequest(
-        ttlSeconds: UInt64(max(0, try arguments.duration("ttl", default: .seconds(3600)).inSeconds)),
-        uses: UInt32(try arguments.number("uses", default: 1, in: 1...1000)), allow: allow.isEmpty ? nil : allow, node: bound)
+        ttlSeconds: UInt64(max(0, try arguments.duration("ttl")?.inSeconds ?? 3600)),
+        uses: UInt32(try arguments.number("uses", in: 1...1000) ?? 1), allow: allow.isEmpty ? nil : allow, node: bound)
       // A route of its own: a node of an earlier version would ignore the grant, and make a control node's token.
       let route = allow.isEmpty ? AdminAPI.createToken : AdminAPI.createWorkerToken
       let reply = try client.call(route, request, timeout: .seconds(30))
@@ -90,9 +90,7 @@ extension Command {
       throw UsageError("specify the worker node and its whole grant: grant NODE --allow NAMESPACE[/ACCOUNT]")
     }
     let request = GrantRequest(name: arguments.operands[0], allow: arguments.allValues("allow"))
-    let answer = try AdminClient(arguments).call(AdminAPI.grant, request, timeout: .seconds(30))
-    try show(answer, as: arguments.format)
-    return .done
+    return try report(AdminClient(arguments).call(AdminAPI.grant, request, timeout: .seconds(30)), arguments)
   }
 
   static let drain = Command(
@@ -135,9 +133,7 @@ extension Command {
       throw UsageError("specify one node: forget NODE")
     }
     let request = ForgetRequest(name: name, force: arguments.flag("force") ? true : nil)
-    let answer = try AdminClient(arguments).call(AdminAPI.forget, request, timeout: .seconds(90))
-    try show(answer, as: arguments.format)
-    return .done
+    return try report(AdminClient(arguments).call(AdminAPI.forget, request, timeout: .seconds(90)), arguments)
   }
 
   static let rotateGossipKey = Command(
@@ -145,10 +141,7 @@ extension Command {
     discussion: "The nodes still accept the previous key.",
     examples: ["mesh-node rotate-gossip-key"]
   ) { arguments in
-    let answer = try AdminClient(arguments).call(
-      AdminAPI.rotateGossipKey, timeout: .seconds(30))
-    try show(answer, as: arguments.format)
-    return .done
+    try report(AdminClient(arguments).call(AdminAPI.rotateGossipKey, timeout: .seconds(30)), arguments)
   }
 
   static let rotateJoinSecret = Command(
@@ -160,10 +153,7 @@ extension Command {
       """,
     examples: ["mesh-node rotate-join-secret"]
   ) { arguments in
-    let answer = try AdminClient(arguments).call(
-      AdminAPI.rotateJoinSecret, timeout: .seconds(90))
-    try show(answer, as: arguments.format)
-    return .done
+    try report(AdminClient(arguments).call(AdminAPI.rotateJoinSecret, timeout: .seconds(90)), arguments)
   }
 
   /// `roles transfer ROLE NODE`.
@@ -172,10 +162,7 @@ extension Command {
       throw UsageError("expected roles, or roles transfer ROLE NODE")
     }
     let request = TransferRequest(role: arguments.operands[1], node: arguments.operands[2])
-    let answer = try AdminClient(arguments).call(
-      AdminAPI.transferRole, request, timeout: .seconds(30))
-    try show(answer, as: arguments.format)
-    return .done
+    return try report(AdminClient(arguments).call(AdminAPI.transferRole, request, timeout: .seconds(30)), arguments)
   }
 
   private static func about(_ arguments: Arguments, _ route: AdminRoute<NameRequest, AdminAPI.Reply>) throws -> ExitStatus {
@@ -185,8 +172,7 @@ extension Command {
     if arguments.namedNode == nil, !client.isListening, let named = client.localClient(of: name) { client = named }
     try client.awaitAnswer()
     let answer = try client.call(route, NameRequest(name: name), timeout: .seconds(60))
-    try show(answer, as: arguments.format)
-    return .done
+    return try report(answer, arguments)
   }
 }
 
@@ -255,11 +241,9 @@ struct TokenStart {
     let file = ClusterFile.text(
       joining: token, as: name, address: own.address, secondAddress: arguments.value("second-address"),
       locality: arguments.value("locality") ?? "", listen: own.listen, isGateway: arguments.flag("gateway"))
-    do {
-      // A mistake in the arguments is told before anything is written.
-      _ = try ClusterFile(parsing: Array(file.utf8), path: path)
-      try replaceFile(path, with: Array(file.utf8), mode: 0o644)
-    } catch { throw CommandFailure("\(error)") }
+    // A mistake in the arguments is told before anything is written.
+    _ = try ClusterFile(parsing: Array(file.utf8), path: path)
+    try replaceFile(path, with: Array(file.utf8), mode: 0o644)
     Terminal.line("wrote \(path); later starts need no token: mesh-node start --node \(name)")
   }
 

@@ -32,8 +32,7 @@ extension Command {
         "the secret belongs to root; for the package's node, give it and its folder to the user \(InstalledNode.user)")
     }
     let message = "wrote \(file.joinSecretPath); copy it to every host of the cluster, then: mesh-node start --node NAME"
-    try show(["file": file.joinSecretPath, "message": message], as: arguments.format)
-    return .done
+    return try report(["file": file.joinSecretPath, "message": message], arguments)
   }
 
   static let start = Command(
@@ -80,10 +79,10 @@ extension Command {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
     let cores = UInt64(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
-    let drain = try arguments.value("drain").map { _ in try arguments.duration("drain", default: .zero) }
+    let drain = try arguments.duration("drain")
     let threadsOption = arguments.value("threads") == nil ? "workers" : "threads"
     var options = StartOptions(
-      workers: Int(try arguments.number(threadsOption, default: cores, in: 1...256)),
+      workers: Int(try arguments.number(threadsOption, in: 1...256) ?? cores),
       drain: drain, logFile: arguments.value("log"),
       token: joining?.token, rejoins: arguments.flag("rejoin"))
     if guest != nil { options.siteToken = token }
@@ -104,8 +103,6 @@ extension Command {
       // systemd counts a service that ends before it was ready as failed, whatever its exit code.
       ServiceManager.notify("READY=1")
       return .departed
-    } catch let error as StartFailure {
-      throw CommandFailure(error.description)
     }
     return .done
   }
@@ -125,8 +122,7 @@ extension Command {
     let client = try AdminClient(arguments)
     if !arguments.flag("yes"), isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 { try confirmLeaving(client) }
     try client.awaitAnswer()
-    try show(client.call(AdminAPI.leave, timeout: .seconds(30)), as: arguments.format)
-    return .done
+    return try report(client.call(AdminAPI.leave, timeout: .seconds(30)), arguments)
   }
 
   private static func confirmLeaving(_ client: AdminClient) throws {

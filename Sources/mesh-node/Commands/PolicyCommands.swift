@@ -88,12 +88,11 @@ extension Command {
 
   private static func warn(of nodes: [RecordingNode], _ shared: [SharedAccount]) {
     for account in shared {
-      Terminal.errorLine(Terminal.styled("warning: ", .yellow) + "\(Terminal.clean(account.reason)); \(SharedAccount.hint)")
+      Terminal.warn("\(Terminal.clean(account.reason)); \(SharedAccount.hint)")
     }
     for node in nodes {
       guard let problem = node.problem else { continue }
-      Terminal.errorLine(
-        Terminal.styled("warning: ", .yellow) + "the calls to \(node.name) are missing: \(Terminal.clean(problem))")
+      Terminal.warn("the calls to \(node.name) are missing: \(Terminal.clean(problem))")
     }
   }
 }

@@ -96,7 +96,7 @@ private struct ConfigFilter {
 
   init(_ arguments: Arguments) throws {
     host = arguments.value("fqdn")?.lowercased()
-    port = try arguments.value("port").map { _ in UInt16(try arguments.number("port", default: 0, in: 1...65535)) }
+    port = try arguments.port("port")
     subset = arguments.value("subset")
   }
 

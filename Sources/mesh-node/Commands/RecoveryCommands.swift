@@ -23,12 +23,10 @@ extension Command {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
     let source = try RestoreSource(arguments.operands[0], arguments)
-    do {
-      let restored = try file.asOwner { try NodeRecovery.restore(source, file: file, node: node) }
-      try show(restored, as: arguments.format) {
-        $0.lines + ["next: mesh-node start --node \($0.node), then the others with empty data directories"]
-      }
-    } catch let error as StartFailure { throw CommandFailure(error.description) }
+    let restored = try file.asOwner { try NodeRecovery.restore(source, file: file, node: node) }
+    try show(restored, as: arguments.format) {
+      $0.lines + ["next: mesh-node start --node \($0.node), then the others with empty data directories"]
+    }
     return .done
   }
 
@@ -45,32 +43,29 @@ extension Command {
     examples: ["sudo mesh-node recover-quorum", "sudo mesh-node recover-quorum --yes"],
     options: [.flag("yes", "make this node the only voter")]
   ) { arguments in
-    guard arguments.operands.isEmpty else { throw UsageError("specify the node with --node NAME") }
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
-    do {
-      let result = try file.asOwner { try NodeRecovery.recoverQuorum(file: file, node: node, confirmed: arguments.flag("yes")) }
-      try show(result, as: arguments.format) { result in
-        let voters = result.formerVoters.joined(separator: ", ")
-        var lines = [
-          "\(result.node): the Raft log ends at term \(result.lastTerm), index \(result.lastIndex); voters \(voters)"
-        ]
-        if result.lacksEntries { lines.append("its disk has lost entries: prefer another survivor") }
-        lines += result.survivors.sorted { $0.key < $1.key }.map { "\($0.key) runs, and has revision \($0.value)" }
-        if !result.unanswered.isEmpty {
-          lines.append("no answer from \(result.unanswered.joined(separator: ", ")): changes that only they have are lost")
-        }
-        if let leader = result.leader { return lines + ["\(leader) leads and has a majority, so there is nothing to recover"] }
-        lines.append("the recovery keeps revision \(result.revision)")
-        lines += result.shutOut.map { "it shuts \($0) out, which can come back only as a new node" }
-        if result.isOnlyVoter {
-          lines.append("\(result.node) is the only voter now; next: mesh-node start --node \(result.node)")
-        } else {
-          lines.append("nothing was changed; to make it the only voter: mesh-node recover-quorum --node \(result.node) --yes")
-        }
-        return lines
+    let result = try file.asOwner { try NodeRecovery.recoverQuorum(file: file, node: node, confirmed: arguments.flag("yes")) }
+    try show(result, as: arguments.format) { result in
+      let voters = result.formerVoters.joined(separator: ", ")
+      var lines = [
+        "\(result.node): the Raft log ends at term \(result.lastTerm), index \(result.lastIndex); voters \(voters)"
+      ]
+      if result.lacksEntries { lines.append("its disk has lost entries: prefer another survivor") }
+      lines += result.survivors.sorted { $0.key < $1.key }.map { "\($0.key) runs, and has revision \($0.value)" }
+      if !result.unanswered.isEmpty {
+        lines.append("no answer from \(result.unanswered.joined(separator: ", ")): changes that only they have are lost")
       }
-    } catch let error as StartFailure { throw CommandFailure(error.description) }
+      if let leader = result.leader { return lines + ["\(leader) leads and has a majority, so there is nothing to recover"] }
+      lines.append("the recovery keeps revision \(result.revision)")
+      lines += result.shutOut.map { "it shuts \($0) out, which can come back only as a new node" }
+      if result.isOnlyVoter {
+        lines.append("\(result.node) is the only voter now; next: mesh-node start --node \(result.node)")
+      } else {
+        lines.append("nothing was changed; to make it the only voter: mesh-node recover-quorum --node \(result.node) --yes")
+      }
+      return lines
+    }
     return .done
   }
 }
@@ -83,9 +78,7 @@ extension RestoreSource {
       throw CommandFailure(
         "--former-secret \(secret): there is no such file; it is the join secret of the cluster that was backed up")
     }
-    do { try self.init(path: name == "-" ? "/dev/stdin" : name, formerSecret: secret) } catch {
-      throw CommandFailure(error.description)
-    }
+    try self.init(path: name == "-" ? "/dev/stdin" : name, formerSecret: secret)
   }
 }
 

@@ -24,7 +24,7 @@ extension Command {
     ]
   ) { arguments in
     let client = try AdminClient(arguments)
-    let drain = arguments.value("drain") == nil ? nil : try arguments.duration("drain", default: .zero)
+    let drain = try arguments.duration("drain")
     let request = ReloadRequest(drainSeconds: drain?.inSeconds)
     try client.awaitAnswer()
     let cuts = (try? client.call(AdminAPI.status, timeout: .seconds(3))).map { ReloadCuts($0, drain: drain).sentences } ?? []
@@ -32,7 +32,7 @@ extension Command {
       try show(["cuts": cuts], as: arguments.format) { _ in cuts.isEmpty ? ["a reload would cut no connection"] : cuts }
       return .done
     }
-    for cut in cuts { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + cut) }
+    for cut in cuts { Terminal.warn(cut) }
     let reply: ReloadReply
     do {
       reply = try client.call(AdminAPI.reload, request, timeout: ReloadLimits.total)

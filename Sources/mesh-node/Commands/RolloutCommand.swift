@@ -98,7 +98,7 @@ private struct RolloutCommand {
   init(_ arguments: Arguments) throws {
     self.arguments = arguments
     format = try arguments.format
-    timeout = try arguments.duration("timeout", default: .zero)
+    timeout = try arguments.duration("timeout") ?? .zero
     namespace = arguments.value("namespace") ?? "default"
     guard (try? DNSLabel(namespace)) != nil else {
       throw UsageError("'\(namespace.prefix(80))' is not the name of a namespace")
@@ -143,12 +143,11 @@ private struct RolloutCommand {
     }
     var request = ReleaseRequest(namespace: namespace, service: name, to: version)
     (request.from, request.force) = (arguments.value("from"), arguments.flag("force") ? true : nil)
-    if arguments.value("min-workloads") != nil {
-      request.minWorkloads = try arguments.number("min-workloads", default: 1, in: 1...UInt64(CanaryCapacity.range.upperBound))
-    }
+    request.minWorkloads = try arguments.number("min-workloads", in: 1...UInt64(CanaryCapacity.range.upperBound))
     request.intervalSeconds = try time("interval", least: .seconds(10), "10s").map { UInt64($0.inSeconds) }
     request.durationMilliseconds = try time("max-duration", least: .milliseconds(1), "1ms").map { UInt64($0.inMilliseconds) }
-    (request.stepWeight, request.maxWeight) = (try weight("step-weight"), try weight("max-weight"))
+    request.stepWeight = try arguments.number("step-weight", in: 1...90)
+    request.maxWeight = try arguments.number("max-weight", in: 1...90)
     if let text = arguments.value("success-rate") {
       guard let rate = Double(text), (50...99.99).contains(rate) else {
         throw UsageError("--success-rate is a number from 50 to 99.99, not '\(text)'")
@@ -208,15 +207,11 @@ private struct RolloutCommand {
   }
 
   private func time(_ name: String, least: Duration, _ leastText: String) throws -> Duration? {
-    guard arguments.value(name) != nil else { return nil }
-    let time = try arguments.duration(name, default: least)
+    guard let time = try arguments.duration(name) else { return nil }
     guard time >= least else { throw UsageError("--\(name) is at least \(leastText)") }
     return time
   }
 
-  private func weight(_ name: String) throws -> UInt64? {
-    arguments.value(name) == nil ? nil : try arguments.number(name, default: 0, in: 1...90)
-  }
 }
 
 extension ReleaseInfo {

@@ -1,6 +1,7 @@
 import Admin
 import Capture
 import Glibc
+import MeshObjects
 import Networking
 import Nodes
 import Primitives
@@ -125,7 +126,7 @@ extension Command {
     if mode != nil, !command.isEmpty { bypassNameDaemons() }
     let supervisor = WorkloadSupervisor(
       client: client, request: request, command: command, user: user,
-      stopTimeout: try arguments.duration("stop-timeout", default: .seconds(10)),
+      stopTimeout: try arguments.duration("stop-timeout") ?? .seconds(10),
       workloadSocket: file.workloadSocketPath(of: node), network: network)
     supervisor.isGranted = file.workloadUsers.contains { $0.isFor(geteuid(), named: HostUser.current) }
     supervisor.xds = xds.map { XDSLauncher($0, client: client, user: user) }
@@ -175,10 +176,8 @@ extension WorkloadRequest {
       service: service, version: arguments.value("version") ?? "v1", port: first.number,
       namespace: arguments.value("namespace") ?? "default",
       protocol: arguments.value("protocol")
-        ?? first.name.map { Self.protocolName(ofPortNamed: $0, first.number) } ?? "http")
-    if arguments.value("service-port") != nil {
-      servicePort = UInt16(try arguments.number("service-port", default: 0, in: 1...65535))
-    }
+        ?? first.name.map { PortProtocol(portName: $0, number: first.number).rawValue } ?? "http")
+    servicePort = try arguments.port("service-port")
     portName = arguments.value("port-name") ?? first.name
     if ports.count > 1 { otherPorts = try otherPorts(ports.dropFirst()) }
     serviceAccount = arguments.value("service-account")
@@ -189,9 +188,7 @@ extension WorkloadRequest {
     let command = arguments.allValues("health-exec")
     healthCommand = command.isEmpty ? nil : command
     healthListening = arguments.flag("health-listening") ? true : nil
-    if arguments.value("health-port") != nil {
-      healthPort = UInt16(try arguments.number("health-port", default: 0, in: 1...65535))
-    }
+    healthPort = try arguments.port("health-port")
     for text in arguments.allValues("service-check") {
       let name = String(text.prefix { $0 != "=" })
       guard serviceChecks?[name] == nil else { throw UsageError("--service-check names \(name) twice") }
@@ -200,18 +197,12 @@ extension WorkloadRequest {
     if arguments.flag("end-connections") { labels[FailoverLabels.endsConnections] = "true" }
     group = arguments.value("group")
     metrics = arguments.value("metrics")
-    func seconds(_ name: String) throws -> Double? {
-      arguments.value(name) == nil ? nil : try arguments.duration(name, default: .zero).inSeconds
-    }
-    func count(_ name: String) throws -> Int? {
-      arguments.value(name) == nil ? nil : Int(try arguments.number(name, default: 1, in: 1...1000))
-    }
-    healthDelaySeconds = try seconds("health-delay")
-    healthPeriodSeconds = try seconds("health-period")
-    healthTimeoutSeconds = try seconds("health-timeout")
-    healthSuccesses = try count("health-successes")
-    healthFailures = try count("health-failures")
-    weight = UInt32(try arguments.number("weight", default: 1, in: 1...10_000))
+    healthDelaySeconds = try arguments.duration("health-delay")?.inSeconds
+    healthPeriodSeconds = try arguments.duration("health-period")?.inSeconds
+    healthTimeoutSeconds = try arguments.duration("health-timeout")?.inSeconds
+    healthSuccesses = try arguments.number("health-successes", in: 1...1000).map { Int($0) }
+    healthFailures = try arguments.number("health-failures", in: 1...1000).map { Int($0) }
+    weight = UInt32(try arguments.number("weight", in: 1...10_000) ?? 1)
     forwards = try arguments.allValues("forward").map(Self.forward)
     if arguments.flag("legacy-http") { labels[LegacyHTTP.label] = "true" }
     labels.merge(try arguments.labels()) { $1 }

@@ -44,14 +44,14 @@ private struct StopCommand {
     client = AdminClient(of: node, in: file)
     lock = NodeLock(of: node, in: file)
     isInstalled = file.path == InstalledNode.clusterFile && node == file.nodeOfThisHost && Systemctl.isRunning
-    (format, timeout) = (try arguments.format, try arguments.duration("timeout", default: .seconds(120)))
+    (format, timeout) = (try arguments.format, try arguments.duration("timeout") ?? .seconds(120))
   }
 
   func run() async throws -> ExitStatus {
     guard access(lock.path, R_OK) == 0 || errno != EACCES else { throw forbidden }
     let own = (try? client.call(AdminAPI.workloads, timeout: .seconds(1)))?.filter { $0.node == client.node } ?? []
     if let warning = CutOffApplications(named: own.map { "\($0.namespace)/\($0.name)" }).warning {
-      Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning)
+      Terminal.warn(warning)
     }
     let start: String
     if let unit = try supervisingUnit() {

@@ -1,4 +1,5 @@
 import Admin
+import FoundationEssentials
 import Primitives
 
 extension Command {
@@ -22,7 +23,7 @@ extension Command {
     ]
   ) { arguments in
     let format = try arguments.format
-    let most = try arguments.number("count", default: .max, in: 1...UInt64.max)
+    let most = try arguments.number("count", in: 1...UInt64.max) ?? .max
     let query = ["service", "caller", "method", "path", "status"].compactMap { name in
       arguments.value(name).map { "\(name)=\(queryEscaped($0))" }
     }
@@ -84,7 +85,7 @@ extension RequestLine {
 
   /// JSON on one line, so that other programs read line by line; YAML as documents.
   fileprivate func text(as format: OutputFormat) throws -> String {
-    format == .json ? try jsonLine(self) : "---\n" + (try yaml(self)).trimmedEnd
+    format == .json ? try json(self, layout: []) : "---\n" + (try yaml(self)).trimmedEnd
   }
 }
 

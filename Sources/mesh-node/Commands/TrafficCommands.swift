@@ -39,7 +39,7 @@ extension Command {
     let info = try wanted.part(of: AdminClient(arguments).call(AdminAPI.traffic))
     try show(info.edges, as: arguments.format, table: edgeLines)
     for (node, reason) in info.missing.sorted(by: { $0.key < $1.key }) {
-      Terminal.errorLine(Terminal.styled("warning: ", .yellow) + "the calls of \(node) are missing: \(Terminal.clean(reason))")
+      Terminal.warn("the calls of \(node) are missing: \(Terminal.clean(reason))")
     }
     return .done
   }

@@ -66,12 +66,12 @@ struct TrialFollower {
   /// `apply --trial`.
   static func apply(_ change: ApplyRequest, _ arguments: Arguments) async throws -> ExitStatus {
     guard arguments.value("trial") != nil else { throw UsageError("--trial-nodes and --allow-untried need --trial TIME") }
-    let duration = try arguments.duration("trial", default: .zero)
+    let duration = try arguments.duration("trial") ?? .zero
     let nodes = arguments.allValues("trial-nodes").flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
     var request = TrialRequest(change: change, seconds: Int(duration.inSeconds.rounded(.up)), nodes: nodes.map(String.init))
     request.allowsUntried = arguments.flag("allow-untried")
     let follower = TrialFollower(client: try AdminClient(arguments), format: try arguments.format)
-    var report = try await follower.begin(request, within: try arguments.duration("timeout", default: duration))
+    var report = try await follower.begin(request, within: try arguments.duration("timeout") ?? duration)
     report.change?.recordedCalls?.warn(isDryRun: true)
     if let pairs = report.uncovered {
       let effect =

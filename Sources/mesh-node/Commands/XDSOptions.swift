@@ -29,8 +29,7 @@ extension XDSLauncher.Options {
   private static func role(_ kind: String, _ arguments: Arguments, nodeAddress: String) throws -> XDSRole {
     if let role = [XDSRole.grpcClient, .grpcServer, .envoyGateway].first(where: { $0.name == kind }) { return role }
     guard kind == "envoy" else { throw UsageError("--xds is grpc, grpc-server, envoy or envoy-gateway, not '\(kind)'") }
-    let mesh = try freePort(
-      UInt16(arguments.number("mesh-port", default: 0, in: 1...65_535)), on: IPAddress(nodeAddress) ?? .any)
+    let mesh = try freePort(arguments.port("mesh-port") ?? 0, on: IPAddress(nodeAddress) ?? .any)
     var outbound = mesh
     while outbound == mesh { outbound = try freePort(0, on: .any) }
     return .envoySidecar(meshPort: mesh, outboundPort: outbound)

@@ -39,10 +39,8 @@ final class DemoCluster {
     self.options = options
     self.user = user
     self.logDirectory = logDirectory ?? plan.file.resolved(".mesh/logs")
-    do {
-      try createDirectories(self.logDirectory)
-      if plan.startsNodes, !fileExists(plan.file.joinSecretPath) { try JoinSecret.create(at: plan.file.joinSecretPath) }
-    } catch { throw CommandFailure("\(error)") }
+    try createDirectories(self.logDirectory)
+    if plan.startsNodes, !fileExists(plan.file.joinSecretPath) { try JoinSecret.create(at: plan.file.joinSecretPath) }
     children = (plan.startsNodes ? plan.nodes.map(child) : []) + plan.workloads.map(child)
   }
 

@@ -50,9 +50,9 @@ struct DemoOptions {
     if arguments.flag("bookinfo"), let other = ["tour", "sites", "fresh"].first(where: arguments.flag) {
       throw UsageError("--bookinfo leaves the running nodes and their data alone, so it does not go with --\(other)")
     }
-    port = try arguments.value("port").map { _ in UInt16(try arguments.number("port", default: 0, in: 1...65_535)) }
-    rate = Double(try arguments.number("rate", default: 5, in: 1...1000))
-    restartAfter = try arguments.duration("restart-after", default: .seconds(10))
+    port = try arguments.port("port")
+    rate = Double(try arguments.number("rate", in: 1...1000) ?? 5)
+    restartAfter = try arguments.duration("restart-after") ?? .seconds(10)
     capturesCalls = arguments.flag("capture")
     isFresh = arguments.flag("fresh")
     programs = try DemoPrograms()

@@ -74,13 +74,3 @@ struct DemoGateway {
     }
   }
 }
-
-extension AdminClient {
-  /// Applies objects of the namespace `default` for the demo, and waits until the live nodes serve them.
-  @discardableResult
-  func apply(_ sources: [ConfigSource], isDryRun: Bool = false) throws -> ApplyReport {
-    let request = ApplyRequest(
-      sources: sources, dryRun: isDryRun, wait: true, timeoutMilliseconds: 10_000, namespace: "default")
-    return try call(AdminAPI.apply, request, timeout: .seconds(15))
-  }
-}

@@ -1,3 +1,4 @@
+import Cluster
 import Glibc
 
 /// What the demo runs: this program, and Bookinfo's services, which lie beside it or where the package puts them.
@@ -6,13 +7,9 @@ struct DemoPrograms {
   let bookinfo: String
 
   init() throws {
-    var buffer = [UInt8](repeating: 0, count: 4096)
-    let count = buffer.withUnsafeMutableBytes { raw in
-      raw.withMemoryRebound(to: CChar.self) { text in text.baseAddress.map { readlink("/proc/self/exe", $0, text.count) } ?? -1
-      }
+    guard let program = resolvedPath("/proc/self/exe") else {
+      throw CommandFailure("cannot find this program's own file: \(errorText(errno))")
     }
-    guard count > 0 else { throw CommandFailure("cannot find this program's own file: \(errorText(errno))") }
-    let program = String(decoding: buffer[..<count], as: UTF8.self)
     meshNode = program
     let directory = program.lastIndex(of: "/").map { String(program[..<$0]) } ?? "."
     let places = ["\(directory)/BookinfoDemo", "\(directory)/../lib/mesh-node/BookinfoDemo"]

@@ -32,7 +32,7 @@ final class TrafficGenerator: Sendable {
 
   /// Starts `rate` requests a second over `clients` threads; each client keeps its own schedule, so a slow answer
   /// delays only its own next request.
-  init(gateways: [(address: String, port: UInt16)], rate: Double, clients: Int, cookie: String? = nil) {
+  init(gateways: [(address: String, port: UInt16)], rate: Double, clients: Int) {
     let interval = Duration.seconds(Double(clients) / rate)
     let start = ContinuousClock.now
     let started = (0..<clients).map { client in
@@ -42,7 +42,7 @@ final class TrafficGenerator: Sendable {
         while !state.withLock({ $0.stopping }) {
           sleepUntil(next)
           next = max(next + interval, .now - interval)
-          record(Self.open(gateways, startingAt: turn, cookie: cookie))
+          record(Self.open(gateways, startingAt: turn))
           turn += 1
         }
       }
@@ -51,12 +51,11 @@ final class TrafficGenerator: Sendable {
   }
 
   /// Opens the page at one gateway; like a browser with several addresses, at the next when nobody takes the connection.
-  private static func open(_ gateways: [(address: String, port: UInt16)], startingAt turn: Int, cookie: String?) -> PageAnswer?
-  {
+  private static func open(_ gateways: [(address: String, port: UInt16)], startingAt turn: Int) -> PageAnswer? {
     for offset in gateways.indices {
       let gateway = gateways[(turn + offset) % gateways.count]
       let client = PageClient(address: gateway.address, port: gateway.port)
-      switch client.attempt("GET", "/productpage", headers: cookie.map { ["cookie: \($0)"] } ?? []) {
+      switch client.attempt("GET", "/productpage") {
       case .answered(let answer): return answer
       case .notConnected: continue
       case .broken: return nil

@@ -76,9 +76,7 @@ private struct ExposeCommand {
     let (options, path, namespace) = (
       try HostOptions(arguments), try ExposeOperands.path(arguments), arguments.value("namespace") ?? "default"
     )
-    let written = (
-      plain: try ExposeOperands.port("http-port", arguments), secure: try ExposeOperands.port("https-port", arguments)
-    )
+    let written = (plain: try arguments.port("http-port"), secure: try arguments.port("https-port"))
     (self.arguments, format, hosts, client) = (arguments, try arguments.format, served + second, try AdminClient(arguments))
 
     let objects = try ExposureState(asking: client).objects
@@ -127,7 +125,7 @@ private struct ExposeCommand {
   }
 
   func run() async throws -> ExitStatus {
-    let deadline = ContinuousClock.now + (try arguments.duration("timeout", default: .seconds(180)))
+    let deadline = ContinuousClock.now + (try arguments.duration("timeout") ?? .seconds(180))
     let first = try plan()
     var answer = Answer(objects: first.text, warnings: first.remarks)
     if format == .table { Terminal.line(answer.objects) }
@@ -212,22 +210,16 @@ private struct ExposeCommand {
   private func write(orElse outcome: String) async throws -> ApplyReport {
     try await client.atOneRevision { revision in
       let plan = try acceptedPlan(orElse: outcome)
-      func apply(dryRun: Bool) throws -> ApplyReport {
-        var request = ApplyRequest(
-          sources: ([plan.text] + plan.secrets.map(\.document)).map { ConfigSource(name: "expose", text: $0) }, dryRun: dryRun,
-          wait: !dryRun, timeoutMilliseconds: 30_000,
-          namespace: namespace)
-        request.expectedRevision = revision
-        return try client.call(AdminAPI.apply, request, timeout: .seconds(35))
-      }
-      let losses = try apply(dryRun: true).findings.filter { finding in
+      let sources = ([plan.text] + plan.secrets.map(\.document)).map { ConfigSource(name: "expose", text: $0) }
+      let preview = try client.apply(sources, in: namespace, at: revision, isDryRun: true, within: .seconds(30))
+      let losses = preview.findings.filter { finding in
         finding.displaced != nil && !plan.obsolete.contains { $0.key.description == finding.displaced }
       }
       guard losses.isEmpty else {
         let advice = "\(outcome); choose --http-port and --https-port so that only one of the two APIs has them"
         throw CommandFailure((losses.map(\.message) + [advice]).joined(separator: "\n"))
       }
-      return try apply(dryRun: false)
+      return try client.apply(sources, in: namespace, at: revision, within: .seconds(30))
     }
   }
 

@@ -121,10 +121,6 @@ enum ExposeOperands {
     return host
   }
 
-  static func port(_ option: String, _ arguments: Arguments) throws(UsageError) -> UInt16? {
-    arguments.value(option) == nil ? nil : UInt16(try arguments.number(option, default: 0, in: 1...65_535))
-  }
-
   /// Without its last slash; nil for all paths.
   static func path(_ arguments: Arguments) throws(UsageError) -> String? {
     guard let written = arguments.value("path") else { return nil }
@@ -147,7 +143,7 @@ enum ExposeOperands {
 
   static func target(_ written: String, in namespace: String, _ arguments: Arguments, _ client: AdminClient) throws -> Target {
     let (name, attached): (String, UInt16?) = try split(written)
-    let option: UInt16? = try port("port", arguments)
+    let option: UInt16? = try arguments.port("port")
     guard (attached ?? option) == (option ?? attached) else { throw UsageError("'\(written)' and --port name different ports") }
     let wanted: UInt16? = attached ?? option
     let all: [ServiceInfo] = try client.call(AdminAPI.services)

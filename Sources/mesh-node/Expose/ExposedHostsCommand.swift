@@ -23,12 +23,11 @@ struct ExposedHostsCommand {
         let report = reports.first { $0.namespace == place && $0.name == Exposure.name(of: one.host) }
         let name = one.host + (one.httpsPort.flatMap { $0 == 443 ? nil : ":\($0)" } ?? "")
         let options = (one.addresses.map { "address=\($0)" } + one.options).joined(separator: " ")
-        if one.routes.isEmpty {
-          table.row(name, one.namespace, "no route", report?.ready == true ? "issued" : "not issued", options)
-        }
+        let state = report?.ready == true ? "issued" : "not issued"
+        if one.routes.isEmpty { table.row(name, one.namespace, "no route", state, options) }
         for route in one.routes {
           let target = route.redirect.map { "redirect to \($0)" } ?? route.targets.joined(separator: ",")
-          table.row(name + (route.path ?? ""), one.namespace, target, report?.ready == true ? "issued" : "not issued", options)
+          table.row(name + (route.path ?? ""), one.namespace, target, state, options)
         }
       }
       return table.isEmpty ? ["No host is exposed. Expose one with: mesh-node expose SERVICE HOST"] : table.lines
@@ -52,11 +51,8 @@ struct ExposedHostsCommand {
       }
       guard path != nil else { return try client.delete(removal.deleted, at: revision, dryRun: isDryRun) }
       (unused, remarks) = (removal.deleted, removal.remarks)
-      var request = ApplyRequest(
-        sources: removal.written.map { ConfigSource(name: "expose", text: $0) }, dryRun: isDryRun, wait: !isDryRun,
-        timeoutMilliseconds: 30_000, namespace: namespace)
-      request.expectedRevision = revision
-      return try client.call(AdminAPI.apply, request, timeout: .seconds(35))
+      let sources = removal.written.map { ConfigSource(name: "expose", text: $0) }
+      return try client.apply(sources, in: namespace, at: revision, isDryRun: isDryRun, within: .seconds(30))
     }
     if !unused.isEmpty, !isDryRun { _ = try client.delete(unused, at: nil) }
     for remark in remarks { Terminal.errorLine(Terminal.clean("warning: \(remark)")) }

@@ -1,6 +1,7 @@
 import Admin
 import Glibc
 import MeshObjects
+import Networking
 import Primitives
 
 /// Finds out whether an exposed host works, by a request through each of its gateways.
@@ -87,19 +88,6 @@ struct ExposureCheck {
 
   /// By this host's resolver.
   static func addresses(of name: String) -> [String] {
-    var hints = addrinfo()
-    hints.ai_protocol = Int32(IPPROTO_TCP)
-    var list: UnsafeMutablePointer<addrinfo>?
-    guard getaddrinfo(name.replacing("*", with: "any"), nil, &hints, &list) == 0, let first = list else { return [] }
-    defer { freeaddrinfo(first) }
-    return sequence(first: first.pointee) { $0.ai_next?.pointee }.compactMap { entry in
-      var text = [UInt8](repeating: 0, count: Int(NI_MAXHOST))
-      let code = text.withUnsafeMutableBytes {
-        getnameinfo(
-          entry.ai_addr, entry.ai_addrlen, $0.baseAddress?.assumingMemoryBound(to: CChar.self), socklen_t($0.count), nil, 0,
-          NI_NUMERICHOST)
-      }
-      return code == 0 ? AddressForm.canonical(String(decoding: text.prefix { $0 != 0 }, as: UTF8.self)) : nil
-    }
+    ((try? IPAddress.lookUp(name.replacing("*", with: "any"))) ?? []).map { AddressForm.canonical("\($0)") }
   }
 }

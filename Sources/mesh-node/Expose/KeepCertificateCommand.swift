@@ -55,7 +55,7 @@ private struct KeepCertificateCommand {
   }
 
   func run() async throws -> ExitStatus {
-    let deadline = ContinuousClock.now + (try arguments.duration("timeout", default: .seconds(180)))
+    let deadline = ContinuousClock.now + (try arguments.duration("timeout") ?? .seconds(180))
     try createDirectories(directory)
     try order()
     guard let report = try await orders.wait(until: deadline).first, report.ready else {
@@ -89,10 +89,8 @@ private struct KeepCertificateCommand {
     let certificate = Exposure.certificate(name, in: orders.namespace, for: hosts, by: issuer, retrying: attempt)
     let isKnown = try orders.client.objects("kind=clusterissuer&form=row").contains { $0.name == new?.key.name }
     let documents = (isKnown ? [] : [new?.document].compactMap(\.self)) + [certificate]
-    let request = ApplyRequest(
-      sources: documents.map { ConfigSource(name: "keep-certificate", text: $0) }, dryRun: false, wait: false,
-      timeoutMilliseconds: 30_000, namespace: orders.namespace)
-    let report = try orders.client.call(AdminAPI.apply, request, timeout: .seconds(35))
+    let sources = documents.map { ConfigSource(name: "keep-certificate", text: $0) }
+    let report = try orders.client.apply(sources, in: orders.namespace, waits: false, within: .seconds(30))
     for line in reportLines(report, dryRun: false, waited: false) { Terminal.line(line) }
   }
 
@@ -131,9 +129,7 @@ private struct KeepCertificateCommand {
     ]
     words += ["--node=\(orders.client.node)"] + (arguments.value("run").map { ["--run=\($0)"] } ?? [])
     // A unit's quoting is JSON's, and it expands % and $.
-    let command = words.map {
-      String(decoding: JSONValue.string($0).text, as: UTF8.self).replacing("%", with: "%%").replacing("$", with: "$$")
-    }
+    let command = words.map { JSONText.quoted($0).replacing("%", with: "%%").replacing("$", with: "$$") }
     let unit =
       "mesh-certificate-\(Exposure.name(of: hosts[0]))-\(String(FNV1a.hash(try existingPath(directory).utf8) >> 48, radix: 16)).service"
     let text = """

@@ -37,7 +37,7 @@ extension Command {
     }
     let format = try arguments.format
     let maintenance = Maintenance(
-      client: try AdminClient(arguments), timeout: try arguments.duration("timeout", default: .seconds(300)))
+      client: try AdminClient(arguments), timeout: try arguments.duration("timeout") ?? .seconds(300))
     let message =
       try await arguments.operands == ["end"] ? maintenance.end() : maintenance.begin(isForced: arguments.flag("force"))
     try show(["node": maintenance.client.node, "message": message], as: format)

@@ -23,16 +23,9 @@ func show(_ reply: AdminAPI.Reply, as format: OutputFormat) throws {
   try show(reply, as: format) { [$0["message"] ?? "done"] }
 }
 
-func json(_ value: some Encodable) throws -> String {
+func json(_ value: some Encodable, layout: JSONEncoder.OutputFormatting = .prettyPrinted) throws -> String {
   let encoder = JSONEncoder()
-  encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-  return harmless(json: String(decoding: try encoder.encode(value), as: UTF8.self))
-}
-
-/// The same on one line, for programs that read line by line.
-func jsonLine(_ value: some Encodable) throws -> String {
-  let encoder = JSONEncoder()
-  encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+  encoder.outputFormatting = [layout, .sortedKeys, .withoutEscapingSlashes]
   return harmless(json: String(decoding: try encoder.encode(value), as: UTF8.self))
 }
 
@@ -52,4 +45,16 @@ func yaml(_ value: some Encodable) throws -> String {
   let (documents, error) = YAMLParser.parse(Array(try json(value).utf8))
   guard let document = documents.first, error == nil else { throw CommandFailure("the answer cannot be written as YAML") }
   return document.yaml
+}
+
+/// Ends a command with the node's reply.
+func report(_ reply: AdminAPI.Reply, _ arguments: Arguments) throws -> ExitStatus {
+  try show(reply, as: arguments.format)
+  return .done
+}
+
+/// Ends a command with lines of its own, which JSON and YAML have as one message.
+func report(_ lines: [String], _ arguments: Arguments) throws -> ExitStatus {
+  try show(["message": lines.joined(separator: "\n")], as: arguments.format) { _ in lines }
+  return .done
 }

@@ -7,10 +7,7 @@ struct Table {
   /// Spaces between two columns.
   var gap: Int = 3
 
-  init(_ heads: String..., states: Set<Int> = []) {
-    self.heads = heads
-    stateColumns = states
-  }
+  init(_ heads: String..., states: Set<Int> = []) { self.init(columns: heads, states: states) }
 
   init(columns heads: [String], states: Set<Int> = []) {
     self.heads = heads

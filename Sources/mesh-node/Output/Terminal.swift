@@ -28,6 +28,8 @@ enum Terminal {
   static func line(_ text: String = "") { write(clean(text, keeping: layout) + "\n", to: STDOUT_FILENO) }
   /// The same on standard error.
   static func errorLine(_ text: String) { write(clean(text, keeping: layout) + "\n", to: STDERR_FILENO) }
+
+  static func warn(_ text: String) { errorLine(styled("warning: ", .yellow) + text) }
   private static let layout: [Unicode.Scalar] = ["\n", "\t"]
 
   /// Puts lines in the place of those before, without a flicker. What does not fit into the window is cut off.

@@ -53,23 +53,20 @@ extension Command {
       throw UsageError("'secret \(subcommand.name)' has no option --\(option.name)")
     }
     let (name, namespace) = (arguments.operands[2], arguments.value("namespace") ?? "default")
-    let timeout = try arguments.duration("timeout", default: .seconds(10))
+    let timeout = try arguments.duration("timeout") ?? .seconds(10)
     let values = arguments.operands[1] == "tls" ? try SecretValues(tls: arguments) : try SecretValues(generic: arguments)
     let client = try AdminClient(arguments)
     let query = "kind=secret&namespace=\(queryEscaped(namespace))&name=\(queryEscaped(name))&form=row"
-    let request = ApplyRequest(
-      sources: [ConfigSource(name: "secret \(name)", bytes: values.document(name: name, namespace: namespace))],
-      dryRun: arguments.flag("dry-run"), wait: arguments.flag("wait"), timeoutMilliseconds: Int(timeout.inMilliseconds),
-      namespace: namespace)
+    let source = ConfigSource(name: "secret \(name)", bytes: values.document(name: name, namespace: namespace))
+    let isDryRun = arguments.flag("dry-run")
+    let waits = arguments.flag("wait")
     func apply(on revision: UInt64?) throws -> ApplyReport {
       if revision != nil, try client.objects(query).contains(where: { $0.name == name }) {
         throw CommandFailure("the Secret \(namespace)/\(name) already exists; add --replace to replace all its values")
       }
-      var conditional = request
-      conditional.expectedRevision = revision
-      return try client.call(AdminAPI.apply, conditional, timeout: timeout + .seconds(5))
+      return try client.apply([source], in: namespace, at: revision, isDryRun: isDryRun, waits: waits, within: timeout)
     }
     let report = arguments.flag("replace") ? try apply(on: nil) : try await client.atOneRevision { try apply(on: $0) }
-    return try conclude(report, as: arguments.format, dryRun: request.dryRun, waited: request.wait)
+    return try conclude(report, as: arguments.format, dryRun: isDryRun, waited: waits)
   }
 }

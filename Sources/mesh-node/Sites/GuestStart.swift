@@ -55,11 +55,9 @@ struct GuestStart {
   func prepare(_ arguments: Arguments) throws {
     let path: String = ClusterFile.path(arguments)
     if let text = try clusterFile(at: path, arguments, isInstalled: false) {
-      do {
-        let file: ClusterFile = try ClusterFile(parsing: Array(text.utf8), path: path)
-        if !fileExists(file.joinSecretPath) { try JoinSecret.create(at: file.joinSecretPath) }
-        try replaceFile(path, with: Array(text.utf8), mode: 0o644)
-      } catch { throw CommandFailure("\(error)") }
+      let file: ClusterFile = try ClusterFile(parsing: Array(text.utf8), path: path)
+      if !fileExists(file.joinSecretPath) { try JoinSecret.create(at: file.joinSecretPath) }
+      try replaceFile(path, with: Array(text.utf8), mode: 0o644)
       Terminal.line("wrote \(path); once it has joined, starts need no token: mesh-node start")
     }
   }

@@ -70,14 +70,13 @@ extension Command {
       reply = try AdminClient(arguments).call(AdminAPI.renameDomain, NameRequest(name: operand), timeout: .seconds(300))
     default: throw usage
     }
-    try show(reply, as: arguments.format)
-    return .done
+    return try report(reply, arguments)
   }
 
   private static func invite(_ name: String, _ arguments: Arguments) throws -> ExitStatus {
     let isGuest: Bool = arguments.flag("guest")
     let request: SiteInvitation = SiteInvitation(
-      name: name, ttlSeconds: UInt64(max(0, try arguments.duration("ttl", default: .seconds(3600)).inSeconds)),
+      name: name, ttlSeconds: UInt64(max(0, try arguments.duration("ttl")?.inSeconds ?? 3600)),
       guestExports: isGuest ? arguments.allValues("may-export") : nil)
     let reply = try AdminClient(arguments).call(AdminAPI.inviteSite, request, timeout: .seconds(60))
     let place = isGuest ? "the guest's host" : "a node of \(name)"
