@@ -247,7 +247,7 @@ let benchmarks = group(
       path: "BenchCompile",
       swiftSettings: strict),
     .executableTarget(
-      name: "bench-actors", dependencies: ["Primitives", "Networking", "Transport"], path: "BenchActors",
+      name: "bench-actors", dependencies: ["Primitives", "Transport"], path: "BenchActors",
       exclude: ["Peers", "bench.py"], swiftSettings: strict),
     .executableTarget(
       name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
@@ -262,6 +262,7 @@ let benchmarks = group(
 let processTests = group(
   "Tests/Processes",
   [
+    .executableTarget(name: "counter", dependencies: ["Transport"], path: "CounterExample", swiftSettings: strict),
     .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Rolling", swiftSettings: strict),
     .testTarget(
       name: "NodesTests",
@@ -335,7 +336,7 @@ let unitTests = group(
       ],
       swiftSettings: strict),
     .testTarget(
-      name: "TransportTests", dependencies: ["Networking", "Transport", "Primitives", "CLinux", "TestSupport"],
+      name: "TransportTests", dependencies: ["Networking", "Transport", "Primitives", "CLinux", "TestSupport", "counter"],
       swiftSettings: strict),
     .testTarget(
       name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Networking"],
@@ -384,6 +385,7 @@ let package = Package(
   products: [
     .executable(name: "mesh-node", targets: ["mesh-node"]),
     .executable(name: "BookinfoDemo", targets: ["BookinfoDemo"]),
+    .library(name: "Transport", targets: ["Transport"]),
   ],
   targets: (sources + tests).flatMap { $0 },
   swiftLanguageModes: [.v6]

@@ -12,7 +12,14 @@ import Transport
 /// own wishes are not followed.
 public distributed actor CertificateAuthorityActor: MeshActor {
   public static let name = "certificate-authority"
-  public static let targets = ActorTargets.certificateAuthority
+  public static let targets = [
+    MeshTarget("issueNodeCertificate(request:)") { (actor: CertificateAuthorityActor, request: [UInt8]) in
+      try await actor.issueNodeCertificate(request: request)
+    },
+    MeshTarget("issueWorkloadCertificate(request:row:)") { (actor: CertificateAuthorityActor, request: [UInt8], row: [UInt8]) in
+      try await actor.issueWorkloadCertificate(request: request, row: row)
+    },
+  ]
 
   private let cluster: ClusterRuntime
   private let authority: NodeAuthority

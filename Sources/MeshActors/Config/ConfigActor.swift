@@ -13,7 +13,20 @@ import Transport
 /// where it leads Raft.
 public distributed actor ConfigActor: MeshActor {
   public static let name = "config"
-  public static let targets = ActorTargets.config
+  public static let targets = [
+    MeshTarget("submit(_:)", order: .concurrent) { (actor: ConfigActor, change: ConfigChange) in
+      try await actor.submit(change)
+    },
+    MeshTarget("propose(_:)", order: .concurrent) { (actor: ConfigActor, command: [UInt8]) in
+      try await actor.propose(command)
+    },
+    MeshTarget("propose(_:for:)", order: .concurrent) { (actor: ConfigActor, command: [UInt8], person: String) in
+      try await actor.propose(command, for: person)
+    },
+    MeshTarget("decidedRevision()", order: .concurrent) { (actor: ConfigActor) in try await actor.decidedRevision() },
+    MeshTarget("decidedStoreRevision()", order: .concurrent) { (actor: ConfigActor) in try await actor.decidedStoreRevision() },
+    MeshTarget("secretsKey()") { (actor: ConfigActor) in try await actor.secretsKey() },
+  ]
 
   private let cluster: ClusterRuntime
   /// The suffix of service names.

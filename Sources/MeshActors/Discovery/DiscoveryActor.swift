@@ -10,7 +10,9 @@ import Transport
 /// Runs on the holder of the discovery role: gives services their addresses, and watches that all registries agree.
 public distributed actor DiscoveryActor: MeshActor {
   public static let name = "discovery"
-  public static let targets = ActorTargets.discovery
+  public static let targets = [
+    MeshTarget("registryDigest()") { (actor: DiscoveryActor) in try await actor.registryDigest() }
+  ]
 
   /// How long an allocation may take to be applied here: longer than the leader of an overloaded cluster collects such entries.
   private static let applyTimeout: Duration = .seconds(10)

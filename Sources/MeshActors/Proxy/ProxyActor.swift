@@ -10,7 +10,25 @@ import Transport
 /// Answers for this node's data plane.
 public distributed actor ProxyActor: MeshActor {
   public static let name = "proxy"
-  public static let targets = ActorTargets.proxy
+  public static let targets = [
+    MeshTarget("awaitServing(revision:)", order: .concurrent) { (actor: ProxyActor, revision: UInt64) in
+      try await actor.awaitServing(revision: revision)
+    },
+    MeshTarget("awaitRouting(row:)", order: .concurrent) { (actor: ProxyActor, row: [UInt8]) in
+      try await actor.awaitRouting(row: row)
+    },
+    MeshTarget("servedRevision()") { (actor: ProxyActor) in try await actor.servedRevision() },
+    MeshTarget("unopenedPorts()") { (actor: ProxyActor) in try await actor.unopenedPorts() },
+    MeshTarget("recordedCalls()") { (actor: ProxyActor) in try await actor.recordedCalls() },
+    MeshTarget("traffic(_:)", order: .concurrent) { (actor: ProxyActor, question: TrafficQuestion) in
+      try await actor.traffic(question)
+    },
+    MeshTarget("dryRunCounts()") { (actor: ProxyActor) in try await actor.dryRunCounts() },
+    MeshTarget("pastRequests(_:)", order: .concurrent) { (actor: ProxyActor, question: PastRequestQuestion) in
+      try await actor.pastRequests(question)
+    },
+    MeshTarget("tap(_:)", order: .concurrent) { (actor: ProxyActor, question: TapQuestion) in try await actor.tap(question) },
+  ]
 
   private let publisher: SnapshotPublisher
   private let traffic: TrafficRecorder

@@ -1,5 +1,4 @@
 import Distributed
-import Synchronization
 
 /// Gathers a call's arguments straight into the body of its request frame.
 public struct MeshInvocationEncoder: DistributedTargetInvocationEncoder {
@@ -7,6 +6,7 @@ public struct MeshInvocationEncoder: DistributedTargetInvocationEncoder {
 
   let writer: ValueWriter
   private(set) var arguments = 0
+  var types = TypeDigest()
 
   init(trace: CallTrace?) { writer = ValueWriter(prefix: CallHead.placeholder(trace: trace)) }
 
@@ -24,9 +24,10 @@ public struct MeshInvocationEncoder: DistributedTargetInvocationEncoder {
       throw MeshError(.invalid, "argument \(arguments + 1): \(error)")
     }
     arguments += 1
+    types.add(Value.self)
   }
 
-  public mutating func recordReturnType<R: Codable>(_ type: R.Type) throws {}
+  public mutating func recordReturnType<R: Codable>(_ type: R.Type) throws { types.add(type) }
   public mutating func recordErrorType<E: Error>(_ type: E.Type) throws {}
   public mutating func doneRecording() throws {}
 }
@@ -69,18 +70,9 @@ public struct MeshInvocationDecoder: DistributedTargetInvocationDecoder {
   public mutating func decodeReturnType() throws -> (any Any.Type)? { nil }
 }
 
-/// Encodes what a call came to; the first outcome is the reply.
-public final class MeshResultHandler: DistributedTargetInvocationResultHandler {
+/// Encodes results. An actor system has to name such a type, but none is made: `MeshTarget` runs the calls, not Swift's runtime.
+public struct MeshResultHandler: DistributedTargetInvocationResultHandler {
   public typealias SerializationRequirement = any Codable
-
-  private let outcome = Mutex<[UInt8]?>(nil)
-
-  init() {}
-
-  /// The body of the reply, once the call has ended.
-  var reply: [UInt8]? { outcome.withLock { $0 } }
-
-  private func settle(_ body: [UInt8]) { outcome.withLock { if $0 == nil { $0 = body } } }
 
   /// A result as the body of a reply.
   static func body(of value: some Codable) -> [UInt8] {
@@ -93,9 +85,9 @@ public final class MeshResultHandler: DistributedTargetInvocationResultHandler {
     }
   }
 
-  public func onReturn<Success: Codable>(value: Success) async throws { settle(Self.body(of: value)) }
-  public func onReturnVoid() async throws { settle([ReplyStatus.void.rawValue]) }
-  public func onThrow<Failure: Error>(error: Failure) async throws { settle(MeshError(wrapping: error).replyBody) }
+  public func onReturn<Success: Codable>(value: Success) async throws {}
+  public func onReturnVoid() async throws {}
+  public func onThrow<Failure: Error>(error: Failure) async throws {}
 }
 
 extension ValueError {

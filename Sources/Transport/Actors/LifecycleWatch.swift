@@ -29,7 +29,7 @@ extension LifecycleWatch {
   ///
   /// - Throws: `overloaded` when too many are watched, `nodeUnreachable` when no address of its node is known.
   @discardableResult
-  package func watchTermination<Watched: MeshActor>(of actor: Watched) throws(MeshError) -> Watched {
+  public func watchTermination<Watched: MeshActor>(of actor: Watched) throws(MeshError) -> Watched {
     let watched = actor.id
     try actorSystem.watch(watched, for: .actor(id)) { [weak self] termination in
       guard let self else { return }
@@ -39,7 +39,7 @@ extension LifecycleWatch {
   }
 
   /// Takes the watch back: `terminated` is not called for it unless it was already under way.
-  package func unwatchTermination<Watched: MeshActor>(of actor: Watched) {
+  public func unwatchTermination<Watched: MeshActor>(of actor: Watched) {
     actorSystem.unwatch(actor.id, for: .actor(id))
   }
 }

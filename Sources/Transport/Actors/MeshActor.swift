@@ -3,13 +3,6 @@ import Primitives
 
 /// One distributed function or property that other nodes may call.
 public struct MeshTarget: Sendable {
-  /// The types that a call on the wire has to agree with.
-  public struct Signature: Hashable, Sendable {
-    /// The identifier the compiler gives the target: its mangled name, so a changed signature is another target.
-    public let identifier: String
-    public let arguments: Int
-  }
-
   public enum Order: Hashable, Sendable {
     /// Started after the calls before it have finished: one at a time per actor.
     case serial
@@ -23,38 +16,31 @@ public struct MeshTarget: Sendable {
   /// Decodes the arguments, runs the target on an actor of its type, and encodes the body of the reply.
   typealias Run = @Sendable (any MeshActor, inout MeshInvocationDecoder) async throws -> [UInt8]
 
-  public let signature: Signature
-  /// Actor and function as people write them: `ConfigActor.submit(_:)`.
-  public let name: String
+  /// The function with its labels: `submit(_:)`.
+  let function: String
   public let order: Order
-  /// Nil where the runtime has to find the code by the identifier.
-  let run: Run?
+  let arguments: [any Any.Type]
+  let run: Run
+  private let result: (any Any.Type)?
+  /// Actor and function: `ConfigActor.submit(_:)`.
+  public let name: String
 
-  /// A target that the runtime finds by its identifier: slower by some microseconds a call.
-  public init(_ identifier: String, arguments: Int, order: Order = .serial) {
-    signature = Signature(identifier: identifier, arguments: arguments)
-    name = Self.name(of: identifier)
-    self.order = order
-    run = nil
-  }
-
-  /// A target with its code, `{ (library: Library, book: Book) in try await library.echo(book) }`, which the compiler checks.
+  /// Allows a function: `MeshTarget("add(_:)") { (counter: Counter, n: Int) in try await counter.add(n) }`.
   public init<Act: MeshActor, each Argument: Codable & Sendable, Result: Codable & Sendable>(
-    _ identifier: String, order: Order = .serial,
-    call: @escaping @Sendable (Act, repeat each Argument) async throws -> Result
+    _ function: String, order: Order = .serial, call: @escaping @Sendable (Act, repeat each Argument) async throws -> Result
   ) {
-    self.init(identifier, arguments: Self.count(repeat (each Argument).self), order: order) { actor, decoder in
+    self.init(Act.self, function, Self.list(repeat (each Argument).self), result: Result.self, order) { actor, decoder in
       let actor = try Self.cast(actor, to: Act.self)
       let arguments = (repeat try decoder.decodeNextArgument() as each Argument)
       return MeshResultHandler.body(of: try await call(actor, repeat each arguments))
     }
   }
 
-  /// The same without a result.
+  /// Allows a function without a result.
   public init<Act: MeshActor, each Argument: Codable & Sendable>(
-    _ identifier: String, order: Order = .serial, call: @escaping @Sendable (Act, repeat each Argument) async throws -> Void
+    _ function: String, order: Order = .serial, call: @escaping @Sendable (Act, repeat each Argument) async throws -> Void
   ) {
-    self.init(identifier, arguments: Self.count(repeat (each Argument).self), order: order) { actor, decoder in
+    self.init(Act.self, function, Self.list(repeat (each Argument).self), result: nil, order) { actor, decoder in
       let actor = try Self.cast(actor, to: Act.self)
       let arguments = (repeat try decoder.decodeNextArgument() as each Argument)
       try await call(actor, repeat each arguments)
@@ -62,38 +48,52 @@ public struct MeshTarget: Sendable {
     }
   }
 
-  private init(_ identifier: String, arguments: Int, order: Order, run: @escaping Run) {
-    signature = Signature(identifier: identifier, arguments: arguments)
-    name = Self.name(of: identifier)
+  private init(
+    _ actor: any Any.Type, _ function: String, _ arguments: [any Any.Type], result: (any Any.Type)?, _ order: Order,
+    run: @escaping Run
+  ) {
+    name = "\(actor).\(function)"
+    self.function = function
+    self.arguments = arguments
+    self.result = result
     self.order = order
     self.run = run
   }
 
-  private static func name(of identifier: String) -> String {
-    String(RemoteCallTarget(identifier).description.drop { $0 != "." }.dropFirst())
+  /// The name with the types that both nodes have to agree on: `Counter.add(_:): (Int) -> Int`.
+  public var signature: String {
+    "\(name): (\(arguments.map { "\($0)" }.joined(separator: ", "))) -> \(result ?? Void.self)"
+  }
+
+  var types: TypeDigest {
+    var digest = TypeDigest()
+    for argument in arguments { digest.add(argument) }
+    if let result { digest.add(result) }
+    return digest
   }
 
   private static func cast<Act: MeshActor>(_ actor: any MeshActor, to type: Act.Type) throws(MeshError) -> Act {
-    guard let actor = actor as? Act else { throw MeshError(.internal, "the target is one of \(type)") }
+    guard let actor = actor as? Act else { throw MeshError(.internal, "the targets of \(actor.id) list a function of \(type)") }
     return actor
   }
 
-  private static func count<each Argument>(_ types: repeat (each Argument).Type) -> Int {
-    var count = 0
-    for _ in repeat each types { count += 1 }
-    return count
+  private static func list<each Argument>(_ types: repeat (each Argument).Type) -> [any Any.Type] {
+    var list: [any Any.Type] = []
+    for type in repeat each types { list.append(type) }
+    return list
   }
 }
 
 /// A distributed actor that other nodes may call.
 ///
-/// The runtime finds a target's code by its name alone and would run another type's method on this actor's memory, so a
-/// call runs only when its target is in the list of the recipient's own type. The list is checked in; a test compares it
-/// with `recordTargets`, so a rename shows as a reviewed difference.
+/// Swift's runtime finds a function by its name alone and would run another type's method on this actor's memory. So only
+/// the closures in `targets` run for a peer.
 public protocol MeshActor: DistributedActor where ActorSystem == SocketActorSystem {
   /// The well-known name under which the actor is found on its node; one of each type lives on a node.
   static var name: String { get }
   static var targets: [MeshTarget] { get }
+  /// The functions that have another name on the wire than in `targets`, because nodes of an earlier version know them by it.
+  static var wireNames: [String: String] { get }
 }
 
 extension MeshActor {
@@ -104,23 +104,7 @@ extension MeshActor {
     try resolve(id: MeshActorID(node: node, name: name), using: system)
   }
 
-  /// The targets that `calls` reaches, in order of the calls, none of which is sent. For the test of `targets`.
-  package static func recordTargets(
-    _ calls: (Self) async throws -> Void
-  ) async throws -> [MeshTarget.Signature] {
-    let recorder = TargetRecorder()
-    let system = SocketActorSystem(carrier: recorder, recorder: recorder)
-    try await calls(resolve(id: MeshActorID(node: recorder.remoteNode, name: name), using: system))
-    return recorder.signatures
-  }
+  public static var wireNames: [String: String] { [:] }
 
-  /// Refuses a list that names another type's target: a mangled target begins with the name of its type.
-  static func checkTargets() {
-    let own = "$s\(_mangledTypeName(self) ?? "")"
-    for target in targets {
-      precondition(
-        target.signature.identifier.utf8.starts(with: own.utf8),
-        "'\(target.signature.identifier)' in the targets of \(self) is not a target of that type")
-    }
-  }
+  static func wireName(of target: MeshTarget) -> String { wireNames[target.function] ?? target.function }
 }

@@ -10,20 +10,13 @@ final class Recipient: Sendable {
   /// Tells this actor from others that had its name before or in another process; never zero.
   let life: UInt64
   private let targets: [String: MeshTarget]
-  private let run: @Sendable (MeshTarget, inout MeshInvocationDecoder, MeshResultHandler) async throws -> Void
   private let find: @Sendable () -> (any MeshActor)?
 
   /// Holds the actor weakly: its owner keeps it.
-  init<Act: MeshActor>(_ actor: Act, life: UInt64, system: SocketActorSystem) {
-    Act.checkTargets()
+  init<Act: MeshActor>(_ actor: Act, life: UInt64) {
     self.life = life
-    targets = Dictionary(Act.targets.map { ($0.signature.identifier, $0) }, uniquingKeysWith: { first, _ in first })
+    targets = Dictionary(Act.targets.map { (Act.wireName(of: $0), $0) }, uniquingKeysWith: { first, _ in first })
     find = { [weak actor] in actor }
-    run = { [weak actor, unowned system] target, decoder, handler in
-      guard let actor else { throw MeshError(.unknownActor, "\(Act.name) has ended") }
-      try await system.executeDistributedTarget(
-        on: actor, target: RemoteCallTarget(target.signature.identifier), invocationDecoder: &decoder, handler: handler)
-    }
   }
 
   var actor: (any MeshActor)? { find() }
@@ -58,22 +51,10 @@ final class Recipient: Sendable {
 
   /// Runs the target and returns the body of its reply; whatever happens there is one.
   func execute(_ target: MeshTarget, body: [UInt8], head: CallHead) async -> [UInt8] {
-    if let run = target.run { return await execute(run, body: body, head: head) }
-    let handler = MeshResultHandler()
-    do {
-      var decoder = try MeshInvocationDecoder(body: body, head: head)
-      try await run(target, &decoder, handler)
-    } catch {
-      return handler.reply ?? MeshError(wrapping: error).replyBody
-    }
-    return handler.reply ?? MeshError(.internal, "the target ended without a result").replyBody
-  }
-
-  private func execute(_ run: MeshTarget.Run, body: [UInt8], head: CallHead) async -> [UInt8] {
     do {
       guard let actor else { throw MeshError(.unknownActor, "the actor has ended") }
       var decoder = try MeshInvocationDecoder(body: body, head: head)
-      return try await run(actor, &decoder)
+      return try await target.run(actor, &decoder)
     } catch {
       return MeshError(wrapping: error).replyBody
     }

@@ -17,7 +17,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   public let node: NodeName
   private let carrier: any FrameCarrier
   private let gate: CallGate?
-  private let recorder: TargetRecorder?
+  private let names = TargetNames()
   private let deadlines = DeadlineQueue()
   private let counters = CallCounters()
   private let actors = ActorRegistry()
@@ -35,17 +35,13 @@ public final class SocketActorSystem: DistributedActorSystem {
   ///
   /// - Parameter gate: without one, every peer may call every target.
   public convenience init(carrier: any FrameCarrier, gate: CallGate? = nil) {
-    self.init(carrier: carrier, gate: gate, recorder: nil)
+    self.init(carrier: carrier, gate: gate, pause: { try await Task.sleep(for: $0) })
   }
 
-  init(
-    carrier: any FrameCarrier, gate: CallGate? = nil, recorder: TargetRecorder?,
-    pause: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
-  ) {
+  init(carrier: any FrameCarrier, gate: CallGate? = nil, pause: @escaping @Sendable (Duration) async throws -> Void) {
     node = carrier.localNode
     self.carrier = carrier
     self.gate = gate
-    self.recorder = recorder
     watches = WatchTable(carrier: carrier, life: { [actors] in actors.life(of: $0) }, pause: pause)
     carrier.onFrame([.request, .reply, .cancel, .route]) { [weak self] peer, frame in self?.receive(frame, from: peer) }
     carrier.onFrame([.watch, .watching, .terminated, .unwatch]) { [weak self] peer, frame in
@@ -91,7 +87,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   public func actorReady<Act: DistributedActor>(_ actor: Act) where Act.ID == MeshActorID {
     // An actor that is no `MeshActor` has no list of targets: other nodes cannot call it.
     guard let actor = actor as? any MeshActor else { return }
-    let recipient = Recipient(actor, life: actors.unusedLife(), system: self)
+    let recipient = Recipient(actor, life: actors.unusedLife())
     if let ended = actors.insert(recipient, as: actor.id.name) { watches.ended(actor.id, life: ended.life) }
   }
 
@@ -101,6 +97,15 @@ public final class SocketActorSystem: DistributedActorSystem {
     guard ended != nil || actors.recipient(id.name) == nil else { return }
     watches.forget(.actor(id))
     if let ended { watches.ended(id, life: ended.life) }
+  }
+
+  /// Returns if the actor lives on its node. It names no function, which a node notices only after it has found the actor.
+  func reach(_ id: MeshActorID) async throws {
+    do {
+      _ = try await perform(id, "", makeInvocationEncoder())
+    } catch {
+      guard error.code == .unknownTarget else { throw error }
+    }
   }
 
   // MARK: Watches
@@ -159,6 +164,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     on actor: Act, target: RemoteCallTarget, invocation: inout MeshInvocationEncoder, throwing: Failure.Type,
     returning: Success.Type
   ) async throws -> Success where Act.ID == MeshActorID {
+    let target = try names.onWire(target, of: Act.self, types: invocation.types)
     let body = try await perform(actor.id, target, invocation)
     let tape: ValueTape
     do {
@@ -173,6 +179,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   public func remoteCallVoid<Act: DistributedActor, Failure: Error>(
     on actor: Act, target: RemoteCallTarget, invocation: inout MeshInvocationEncoder, throwing: Failure.Type
   ) async throws where Act.ID == MeshActorID {
+    let target = try names.onWire(target, of: Act.self, types: invocation.types)
     guard try await perform(actor.id, target, invocation) == [ReplyStatus.void.rawValue] else {
       throw MeshError(.badArguments, "\(actor.id) answered with a result where none belongs")
     }
@@ -180,15 +187,14 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   /// Sends the call and returns the body of its reply, which is not an error.
   private func perform(
-    _ id: MeshActorID, _ target: RemoteCallTarget, _ invocation: MeshInvocationEncoder
+    _ id: MeshActorID, _ target: String, _ invocation: MeshInvocationEncoder
   ) async throws(MeshError) -> [UInt8] {
-    recorder?.record(identifier: target.identifier, arguments: invocation.arguments)
     let now = ContinuousClock.now
     let deadline = RemoteCall.outboundDeadline(now: now)
     guard deadline > now else { throw MeshError(.timeout, "the deadline passed before \(id) was called") }
     guard !Task.isCancelled else { throw MeshError(.cancelled, "the caller's task was cancelled") }
     counters.callsSent.add(1, ordering: .relaxed)
-    let route = CallRoute(actor: id.name, target: target.identifier)
+    let route = CallRoute(actor: id.name, target: target)
     var result = await exchange(route, invocation, deadline, with: id.node)
     if case .failure(.linkEnded) = result {
       // The link was replaced between the choice and the call, which happens once.
@@ -295,10 +301,10 @@ public final class SocketActorSystem: DistributedActorSystem {
     let caller = peer.node
     let target = try recipient.target(route.target, actor: route.actor)
     let mailbox = try recipient.mailbox(for: gate?(target, peer) ?? .inSharedMailbox, of: caller, bytes: frame.body.count)
-    guard head.arguments == target.signature.arguments else {
+    guard head.arguments == target.arguments.count else {
       throw MeshError(
         .badArguments,
-        "'\(route.target)' takes \(target.signature.arguments) arguments; the call has \(head.arguments)")
+        "\(target.name) takes \(target.arguments.count) arguments; the call has \(head.arguments)")
     }
     let remaining = min(Duration.milliseconds(head.remainingMilliseconds), CallLimits.timeoutMax)
     let arrived = ContinuousClock.now

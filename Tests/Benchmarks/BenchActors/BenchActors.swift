@@ -1,5 +1,4 @@
 import Glibc
-import Networking
 import Primitives
 import Transport
 
@@ -29,30 +28,20 @@ struct BenchActors {
   }
 
   private static func serve(at address: String) async throws {
-    let node = try BenchNode("server", at: address)
+    let node = try ActorNode(name: "server", address: address, secret: BenchNode.secret)
     let echo = Echo(actorSystem: node.system)
     node.network.onFrame(.membership) { [network = node.network] peer, body in
       network.send(.membership, .urgent, to: peer, body: body)
     }
-    try node.network.listen()
     say("{\"ready\": true}")
     while readLine() != nil {}
     _ = try await echo.count()
   }
 
   private static func ask(_ server: String, from own: String) async throws {
-    let node = try BenchNode("client", at: own)
+    let node = try ActorNode(name: "client", address: own, peers: ["server": server], secret: BenchNode.secret)
     let lanes = LaneLoad(node)
-    try node.network.listen()
-    node.network.setPeers([BenchNode.server: try SocketAddress(parsing: server)])
-    let recorded = try await Echo.recordTargets { echo in
-      _ = try? await echo.echo([])
-      _ = try? await echo.brief([])
-      _ = try? await echo.count()
-    }
-    guard recorded == Echo.targets.map(\.signature) else { throw BenchError("the targets of Echo are \(recorded)") }
-    let echo = try Echo.on(BenchNode.server, using: node.system)
-    while (try? await echo.echo([1])) != [1] { try await Task.sleep(for: .milliseconds(10)) }
+    let echo = try await node.find(Echo.self, on: "server")
     say("{\"ready\": true}")
     while let line = readLine() {
       let words = line.split(separator: " ")

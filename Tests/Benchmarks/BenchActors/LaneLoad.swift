@@ -8,7 +8,7 @@ final class LaneLoad: Sendable {
   private let waiting = Mutex<CheckedContinuation<Void, Never>?>(nil)
   private let isSent = Mutex(false)
 
-  init(_ node: BenchNode) {
+  init(_ node: ActorNode) {
     network = node.network
     network.onFrame(.membership) { [weak self] _, _ in
       self?.waiting.withLock { waiting in

@@ -8,9 +8,9 @@ import Networking
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 @testable import Nodes
+@testable import Transport
 
 /// A worker node's own keys and links in the hands of a test, which sends what the program would never send.
 struct TestWorker {
@@ -49,8 +49,9 @@ struct TestWorker {
     let actor = try Act.on(other, using: node.system)
     return await Self.error {
       var invocation = node.system.makeInvocationEncoder()
+      invocation.types = target.types
       try await node.system.remoteCallVoid(
-        on: actor, target: RemoteCallTarget(target.signature.identifier), invocation: &invocation, throwing: MeshError.self)
+        on: actor, target: RemoteCallTarget(target.name), invocation: &invocation, throwing: MeshError.self)
     }
   }
 

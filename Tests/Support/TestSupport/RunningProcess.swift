@@ -5,6 +5,7 @@ public enum Programs {
   public static var meshNode: String { directory + "/mesh-node" }
   public static var bookinfo: String { directory + "/BookinfoDemo" }
   public static var rolling: String { directory + "/rolling" }
+  public static var counter: String { directory + "/counter" }
 
   private static let directory: String = {
     var buffer = [UInt8](repeating: 0, count: 4_096)

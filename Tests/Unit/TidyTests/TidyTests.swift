@@ -44,6 +44,7 @@ import Testing
         "Sources/BookinfoDemo/BookinfoDemo.swift": "the demo application's own --help",
         "Tests/Benchmarks/BenchActors/": "a program of its own, which prints what it measured",
         "Tests/Benchmarks/BenchCompile/": "a program of its own, which prints what it measured",
+        "Tests/Processes/CounterExample/": "a program of its own, which prints its result",
         "Tests/Processes/ConformanceTests/": "numbers seen, for the reader of the run",
         "Tests/Unit/TelemetryTests/RequestMetricsTests.swift": "times that are measured, for the reader of the run",
         "Tests/Unit/MeshObjectsTests/ConformanceTests.swift": "counts of a corpus, for the reader of the run",
@@ -218,9 +219,10 @@ import Testing
     ),
     ("Runner", ["FuzzTargets", "Glibc"]),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),
-    ("BenchActors", ["Primitives", "Networking", "Transport", "Distributed", "Glibc", "Synchronization"]),
+    ("BenchActors", ["Primitives", "Transport", "Distributed", "Glibc", "Synchronization"]),
     ("BenchCompile", ["Primitives", "SnapshotModel", "MeshObjects", "MeshCompiler", "Proxy", "Glibc"]),
     ("TestSupport", ["Dispatch", "Glibc", "FoundationEssentials", "Synchronization"]),
+    ("CounterExample", ["Distributed", "Transport"]),
     ("Rolling", ["TestSupport", "Glibc", "Synchronization"]),
   ]
 

@@ -20,26 +20,19 @@ distributed actor Library: MeshActor {
 
   static let name = "library"
   static let targets: [MeshTarget] = [
-    MeshTarget("$s14TransportTests7LibraryC4echoyAA4BookVAFYaKFTE") { (library: Library, book: Book) in
-      try await library.echo(book)
-    },
-    MeshTarget("$s14TransportTests7LibraryC3addyS2i_SitYaKFTE") { (library: Library, a: Int, b: Int) in
-      try await library.add(a, b)
-    },
-    MeshTarget("$s14TransportTests7LibraryC4noteyySiYaKFTE") { (library: Library, number: Int) in try await library.note(number)
-    },
-    MeshTarget("$s14TransportTests7LibraryC5notedSaySiGyYaKFTE", order: .brief) { (library: Library) in
-      try await library.noted()
-    },
-    MeshTarget("$s14TransportTests7LibraryC4fail4withySS_tYaKFTE", arguments: 1),
-    MeshTarget("$s14TransportTests7LibraryC5breakyyYaKFTE", arguments: 0),
-    MeshTarget("$s14TransportTests7LibraryC4holdyyYaKFTE") { (library: Library) in try await library.hold() },
-    MeshTarget("$s14TransportTests7LibraryC5watchyyYaKFTE", arguments: 0, order: .concurrent),
-    MeshTarget("$s14TransportTests7LibraryC6callerSSSgyYaKFTE", arguments: 0),
-    MeshTarget("$s14TransportTests7LibraryC5traceSSyYaKFTE", arguments: 0),
-    MeshTarget("$s14TransportTests7LibraryC9remainingSiyYaKFTE", arguments: 0),
-    MeshTarget("$s14TransportTests7LibraryC6secretSiyYaKFTE", arguments: 0),
-    MeshTarget("$s14TransportTests7LibraryC4sizeSiyYaKFTE", arguments: 0),
+    MeshTarget("echo(_:)") { (library: Library, book: Book) in try await library.echo(book) },
+    MeshTarget("add(_:_:)") { (library: Library, a: Int, b: Int) in try await library.add(a, b) },
+    MeshTarget("note(_:)") { (library: Library, number: Int) in try await library.note(number) },
+    MeshTarget("noted()", order: .brief) { (library: Library) in try await library.noted() },
+    MeshTarget("fail(with:)") { (library: Library, words: String) in try await library.fail(with: words) },
+    MeshTarget("break()") { (library: Library) in try await library.break() },
+    MeshTarget("hold()") { (library: Library) in try await library.hold() },
+    MeshTarget("watch()", order: .concurrent) { (library: Library) in try await library.watch() },
+    MeshTarget("caller()") { (library: Library) in try await library.caller() },
+    MeshTarget("trace()") { (library: Library) in try await library.trace() },
+    MeshTarget("remaining()") { (library: Library) in try await library.remaining() },
+    MeshTarget("secret()") { (library: Library) in try await library.secret() },
+    MeshTarget("size()") { (library: Library) in try await library.size },
   ]
 
   struct Unlisted: Error {}
@@ -89,7 +82,7 @@ distributed actor Vault: MeshActor {
   typealias ActorSystem = SocketActorSystem
 
   static let name = "vault"
-  static let targets: [MeshTarget] = []
+  static let targets = [MeshTarget("openUp(_:)") { (vault: Vault, index: Int) in try await vault.openUp(index) }]
 
   private var contents = [1, 2, 3]
 

@@ -1,3 +1,4 @@
+import Distributed
 import Primitives
 import Synchronization
 import TestSupport
@@ -52,10 +53,6 @@ private struct Neighbours {
   func expectAlive() async throws { #expect(try await proxy.add(20, 22) == 42) }
 }
 
-private func identifier(_ name: String) throws -> String {
-  try #require(Library.targets.first { $0.signature.identifier.contains(name) }).signature.identifier
-}
-
 private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
   do {
     try await body()
@@ -66,25 +63,6 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
 }
 
 @Suite("Actor calls") struct ActorSystemTests {
-  @Test("the list of targets is what calls of the type produce") func targets() async throws {
-    let recorded = try await Library.recordTargets { library in
-      _ = try? await library.echo(Book(title: "", format: .audio, isbn: nil, ratings: [:], cover: []))
-      _ = try? await library.add(1, 2)
-      try? await library.note(1)
-      _ = try? await library.noted()
-      try? await library.fail(with: "")
-      try? await library.break()
-      try? await library.hold()
-      try? await library.watch()
-      _ = try? await library.caller()
-      _ = try? await library.trace()
-      _ = try? await library.remaining()
-      _ = try? await library.secret()
-      _ = try? await library.size
-    }
-    #expect(recorded == Library.targets.map(\.signature))
-  }
-
   @Test("a value arrives as it was sent, both ways") func echo() async throws {
     let world = try Neighbours()
     let book = Book(
@@ -114,7 +92,7 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
     let count = 200
     // Frames in order, as one link carries them, without waiting for replies.
     world.far.deliver(
-      Frame(kind: .route, lane: .calls, id: 5, body: CallRoute(actor: Library.name, target: try identifier("note")).body))
+      Frame(kind: .route, lane: .calls, id: 5, body: CallRoute(actor: Library.name, target: "note(_:)").body))
     for number in 0..<count {
       var body = ByteWriter()
       body.uint32(60_000)
@@ -161,7 +139,7 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
     }
     try await eventually("the call to be cancelled") { world.near.sent.contains { $0.kind == .cancel } }
     // Frames are delivered in order, so after this answer the callee knows.
-    _ = try await world.forge(target: "$s4nonsense")
+    _ = try await world.forge(target: "nonsense()")
     await world.gate.open()
     try await holder.value
     #expect(try await world.proxy.noted() == [])
@@ -260,9 +238,9 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
 @Suite("Hostile actor calls") struct HostileCallTests {
   @Test("a target of another type is refused before it runs, and the process lives") func foreignTarget() async throws {
     let world = try Neighbours()
-    let recorded = try await Vault.recordTargets { _ = try? await $0.openUp(1) }
-    let foreign = try #require(recorded.first).identifier
-    #expect(foreign.contains("Vault"))
+    // The identifier by which Swift's runtime would find the function.
+    let foreign = "$s\(try #require(_mangledTypeName(Vault.self)))6openUpyS2iYaKFTE"
+    #expect(RemoteCallTarget(foreign).description == "TransportTests.Vault.openUp(_:)")
     let error = try await world.forge(target: foreign, arguments: 1, [ValueTag.smallNumber | 1])
     #expect(error.code == .unknownTarget)
     try await world.expectAlive()
@@ -270,13 +248,13 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
 
   @Test("unknown targets, actors and routes are refused by name") func unknown() async throws {
     let world = try Neighbours()
-    #expect(try await world.forge(target: "$s4nonsense").code == .unknownTarget)
+    #expect(try await world.forge(target: "nonsense()").code == .unknownTarget)
     try await world.expectAlive()
   }
 
   @Test("an unknown actor is refused") func unknownActor() async throws {
     let world = try Neighbours()
-    #expect(try await world.forge(actor: "nobody", target: try identifier("add")).code == .unknownActor)
+    #expect(try await world.forge(actor: "nobody", target: "add(_:_:)").code == .unknownActor)
     try await world.expectAlive()
   }
 
@@ -289,8 +267,8 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
 
   @Test("a route number cannot be given another meaning") func rerouted() async throws {
     let world = try Neighbours()
-    #expect(try await world.forge(target: "$s4nonsense", call: 1).code == .unknownTarget)
-    #expect(try await world.forge(target: try identifier("noted"), call: 2).code == .unknownTarget)
+    #expect(try await world.forge(target: "nonsense()", call: 1).code == .unknownTarget)
+    #expect(try await world.forge(target: "noted()", call: 2).code == .unknownTarget)
     try await world.expectAlive()
   }
 
@@ -302,7 +280,7 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
 
   @Test("generic substitutions are refused") func generics() async throws {
     let world = try Neighbours()
-    let error = try await world.forge(target: try identifier("noted"), flags: CallHead.genericsFlag)
+    let error = try await world.forge(target: "noted()", flags: CallHead.genericsFlag)
     #expect(error.code == .invalid)
     try await world.expectAlive()
   }
@@ -329,7 +307,7 @@ private func code(_ body: () async throws -> Void) async -> MeshError.Code? {
   @Test("arguments that do not fit are refused by name", arguments: badArguments)
   func arguments(_ what: String, count: Int, values: [UInt8]) async throws {
     let world = try Neighbours()
-    let error = try await world.forge(target: try identifier("add"), arguments: count, values)
+    let error = try await world.forge(target: "add(_:_:)", arguments: count, values)
     #expect(error.code == .badArguments, "\(what)")
     try await world.expectAlive()
   }

@@ -67,7 +67,7 @@ private struct Watching {
 
   init() throws {
     (near, far) = try PairedCarrier.pair()
-    a = SocketActorSystem(carrier: near, recorder: nil, pause: { [pauses] in await pauses.wait($0) })
+    a = SocketActorSystem(carrier: near, pause: { [pauses] in await pauses.wait($0) })
     b = SocketActorSystem(carrier: far)
     watchman = Watchman(log: log, actorSystem: a)
   }

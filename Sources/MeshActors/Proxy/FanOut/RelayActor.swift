@@ -7,7 +7,14 @@ import Transport
 /// Puts another node's question to a group of nodes, so that nobody needs a link to all.
 public distributed actor RelayActor: MeshActor {
   public static let name: String = "relay"
-  public static let targets: [MeshTarget] = ActorTargets.relay
+  public static let targets = [
+    MeshTarget("collect(_:)", order: .concurrent) { (actor: RelayActor, request: RelayRequest) in
+      try await actor.collect(request)
+    },
+    MeshTarget("awaitRouting(_:)", order: .concurrent) { (actor: RelayActor, request: RelayRequest) in
+      try await actor.awaitRouting(request)
+    },
+  ]
 
   private let cluster: ClusterRuntime
   private let traffic: TrafficCollection
@@ -51,17 +58,4 @@ public distributed actor RelayActor: MeshActor {
     let view: ClusterView = cluster.view
     return request.nodes.filter { view.isTrusted($0) && view.member($0)?.state.isLive == true }
   }
-}
-
-extension ActorTargets {
-  static let relay: [MeshTarget] = [
-    // collect(_:); waits for other nodes.
-    MeshTarget("$s10MeshActors10RelayActorC7collectyAA0C5ReplyVAA0C7RequestVYaKFTE", order: .concurrent) {
-      (actor: RelayActor, request: RelayRequest) in try await actor.collect(request)
-    },
-    // awaitRouting(_:); waits for other nodes.
-    MeshTarget("$s10MeshActors10RelayActorC12awaitRoutingyAA0C5ReplyVAA0C7RequestVYaKFTE", order: .concurrent) {
-      (actor: RelayActor, request: RelayRequest) in try await actor.awaitRouting(request)
-    },
-  ]
 }

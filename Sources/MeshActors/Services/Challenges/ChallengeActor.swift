@@ -8,7 +8,9 @@ import Transport
 /// Tells the node that orders a certificate when this node's gateways answer its challenges.
 public distributed actor ChallengeActor: MeshActor {
   public static let name = "challenge"
-  public static let targets = ActorTargets.challenge
+  public static let targets = [
+    MeshTarget("serve(_:)", order: .concurrent) { (actor: ChallengeActor, entry: UInt64) in try await actor.serve(entry) }
+  ]
 
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
@@ -28,13 +30,4 @@ public distributed actor ChallengeActor: MeshActor {
     if await secrets.settle() { await snapshots.refresh() }
     return true
   }
-}
-
-extension ActorTargets {
-  static let challenge = [
-    // serve(_:); waits for the workers.
-    MeshTarget("$s10MeshActors14ChallengeActorC5serveySbs6UInt64VYaKFTE", order: .concurrent) {
-      (actor: ChallengeActor, entry: UInt64) in try await actor.serve(entry)
-    }
-  ]
 }

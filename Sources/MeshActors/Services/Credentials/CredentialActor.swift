@@ -13,7 +13,14 @@ import Transport
 /// Each request shows a workload by the caller's signed row, which has to be within the caller's grant.
 public distributed actor CredentialActor: MeshActor {
   public static let name = "credentials"
-  public static let targets = ActorTargets.credentials
+  public static let targets = [
+    MeshTarget("token(_:_:)") { (actor: CredentialActor, audiences: [String], row: [UInt8]) in
+      try await actor.token(audiences, row)
+    },
+    MeshTarget("secrets(_:)", order: .concurrent) { (actor: CredentialActor, request: SecretRequest) in
+      try await actor.secrets(request)
+    },
+  ]
 
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher

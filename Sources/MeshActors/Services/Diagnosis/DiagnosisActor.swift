@@ -5,7 +5,12 @@ import Transport
 /// Tells what a report about this node needs (`mesh-node diagnose`).
 public distributed actor DiagnosisActor: MeshActor {
   public static let name = "diagnosis"
-  public static let targets = ActorTargets.diagnosis
+  public static let targets = [
+    MeshTarget("part(_:)", order: .concurrent) { (actor: DiagnosisActor, name: String) in try await actor.part(name) },
+    MeshTarget("inspect(_:_:)", order: .concurrent) { (actor: DiagnosisActor, subject: String, question: [UInt8]) in
+      try await actor.inspect(subject, question)
+    },
+  ]
 
   private let files: @Sendable (String) async throws -> [DiagnosisPart.File]
   private let inspection: @Sendable (String, [UInt8]) async throws -> [UInt8]

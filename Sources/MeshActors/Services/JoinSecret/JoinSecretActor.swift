@@ -9,7 +9,13 @@ import Transport
 /// Brings the join secret to all members, so that it is lost with no single host, and seals the configuration's Secrets anew.
 public distributed actor JoinSecretActor: MeshActor {
   public static let name = "join-secret"
-  public static let targets = ActorTargets.joinSecret
+  public static let targets = [
+    MeshTarget("present(knowing:)") { (actor: JoinSecretActor, check: [UInt8]) in try await actor.present(knowing: check) },
+    MeshTarget("prepare(_:)") { (actor: JoinSecretActor, sealed: [UInt8]) in try await actor.prepare(sealed) },
+    MeshTarget("share()") { (actor: JoinSecretActor) in try await actor.share() },
+    MeshTarget("keep(_:)") { (actor: JoinSecretActor, secret: [UInt8]) in try await actor.keep(secret) },
+    MeshTarget("sealAnew()", order: .concurrent) { (actor: JoinSecretActor) in try await actor.sealAnew() },
+  ]
 
   private let cluster: ClusterRuntime
   private let files: JoinSecretFiles
@@ -120,29 +126,4 @@ public distributed actor JoinSecretActor: MeshActor {
     }
     return puts
   }
-}
-
-extension ActorTargets {
-  static let joinSecret = [
-    // present(knowing:)
-    MeshTarget(
-      "$s10MeshActors15JoinSecretActorC7present7knowingSays5UInt8VGAH_tYaKFTE"
-    ) { (actor: JoinSecretActor, check: [UInt8]) in try await actor.present(knowing: check) },
-    // prepare(_:)
-    MeshTarget("$s10MeshActors15JoinSecretActorC7prepareySbSays5UInt8VGYaKFTE") { (actor: JoinSecretActor, sealed: [UInt8]) in
-      try await actor.prepare(sealed)
-    },
-    // share()
-    MeshTarget("$s10MeshActors15JoinSecretActorC5shareSays5UInt8VGyYaKFTE") { (actor: JoinSecretActor) in
-      try await actor.share()
-    },
-    // keep(_:)
-    MeshTarget("$s10MeshActors15JoinSecretActorC4keepySbSays5UInt8VGYaKFTE") { (actor: JoinSecretActor, secret: [UInt8]) in
-      try await actor.keep(secret)
-    },
-    // sealAnew(); waits for a majority.
-    MeshTarget("$s10MeshActors15JoinSecretActorC8sealAnews6UInt64VyYaKFTE", order: .concurrent) { (actor: JoinSecretActor) in
-      try await actor.sealAnew()
-    },
-  ]
 }

@@ -23,7 +23,18 @@ package protocol LoginSessions: Sendable {
 /// A worker node may ask only about policies whose Secrets its gateways are given.
 public distributed actor LoginActor: MeshActor {
   public static let name: String = "logins"
-  public static let targets: [MeshTarget] = ActorTargets.logins
+  public static let targets = [
+    MeshTarget("key(_:)", order: .concurrent) { (actor: LoginActor, name: String) in try await actor.key(name) },
+    MeshTarget("refresh(_:_:)", order: .concurrent) { (actor: LoginActor, policy: String, session: [UInt8]) in
+      try await actor.refresh(policy, session)
+    },
+    MeshTarget("revoke(_:_:)", order: .concurrent) { (actor: LoginActor, policy: String, logins: [UInt8]) in
+      try await actor.revoke(policy, logins)
+    },
+    MeshTarget("revoked(_:_:)", order: .concurrent) { (actor: LoginActor, policy: String, digest: [UInt8]) in
+      try await actor.revoked(policy, digest)
+    },
+  ]
 
   private let sessions: any LoginSessions
   private let served: ServedLogins
@@ -117,25 +128,4 @@ package enum RefreshReply {
     default: return .failure(.unavailable(reason))
     }
   }
-}
-
-extension ActorTargets {
-  static let logins: [MeshTarget] = [
-    // key(_:); each of these may wait for the compiler.
-    MeshTarget("$s10MeshActors10LoginActorC3keyySays5UInt8VGSSYaKFTE", order: .concurrent) {
-      (actor: LoginActor, name: String) in try await actor.key(name)
-    },
-    // refresh(_:_:)
-    MeshTarget("$s10MeshActors10LoginActorC7refreshySays5UInt8VGSS_AGtYaKFTE", order: .concurrent) {
-      (actor: LoginActor, policy: String, session: [UInt8]) in try await actor.refresh(policy, session)
-    },
-    // revoke(_:_:)
-    MeshTarget("$s10MeshActors10LoginActorC6revokeyySS_Says5UInt8VGtYaKFTE", order: .concurrent) {
-      (actor: LoginActor, policy: String, logins: [UInt8]) in try await actor.revoke(policy, logins)
-    },
-    // revoked(_:_:)
-    MeshTarget("$s10MeshActors10LoginActorC7revokedySays5UInt8VGSS_AGtYaKFTE", order: .concurrent) {
-      (actor: LoginActor, policy: String, digest: [UInt8]) in try await actor.revoked(policy, digest)
-    },
-  ]
 }

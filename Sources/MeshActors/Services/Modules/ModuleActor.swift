@@ -5,7 +5,14 @@ import Transport
 /// Passes WebAssembly modules to other nodes, so that the cluster fetches each once.
 public distributed actor ModuleActor: MeshActor {
   public static let name = "modules"
-  public static let targets = ActorTargets.modules
+  public static let targets = [
+    MeshTarget("part(_:_:)", order: .concurrent) { (actor: ModuleActor, key: String, offset: Int) in
+      try await actor.part(key, offset)
+    },
+    MeshTarget("meshWidePart(_:_:)", order: .concurrent) { (actor: ModuleActor, key: String, offset: Int) in
+      try await actor.meshWidePart(key, offset)
+    },
+  ]
 
   private let loader: WasmModuleLoader
 

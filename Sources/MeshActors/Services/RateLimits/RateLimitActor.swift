@@ -9,7 +9,11 @@ import Transport
 /// Keeps budgets of rate limits for the mesh, and lends other nodes their parts.
 public distributed actor RateLimitActor: MeshActor {
   public static let name = "rate-limits"
-  public static let targets = ActorTargets.rateLimits
+  public static let targets = [
+    MeshTarget("lend(_:)", order: .concurrent) { (actor: RateLimitActor, ask: RateLimitAsk) in try await actor.lend(ask) },
+    MeshTarget("giveBack(_:)", order: .brief) { (actor: RateLimitActor, budget: [UInt8]) in try await actor.giveBack(budget) },
+    MeshTarget("note(_:)", order: .brief) { (actor: RateLimitActor, note: RateLimitNote) in try await actor.note(note) },
+  ]
 
   private let cluster: ClusterRuntime
   private let wallMilliseconds: @Sendable () -> UInt64

@@ -8,7 +8,10 @@ import Transport
 /// Finds out whether other nodes can connect to this one. Links do not show it: a node behind NAT opens them all itself.
 public distributed actor ReachabilityActor: MeshActor {
   public static let name = "reachability"
-  public static let targets = ActorTargets.reachability
+  public static let targets = [
+    MeshTarget("connectBack()", order: .concurrent) { (actor: ReachabilityActor) in try await actor.connectBack() },
+    MeshTarget("doubt()", order: .concurrent) { (actor: ReachabilityActor) in try await actor.doubt() },
+  ]
 
   /// The time for one probe, which is long enough for a lost SYN to be sent again.
   private static let connectTimeout: Duration = .seconds(2)
@@ -68,17 +71,4 @@ public distributed actor ReachabilityActor: MeshActor {
     if !answers.isEmpty { await cluster.report(unreachableFrom: answers.filter { !$0.value }.keys.sorted()) }
     return answers
   }
-}
-
-extension ActorTargets {
-  static let reachability = [
-    // connectBack(); waits for the network.
-    MeshTarget("$s10MeshActors17ReachabilityActorC11connectBackSbyYaKFTE", order: .concurrent) { (actor: ReachabilityActor) in
-      try await actor.connectBack()
-    },
-    // doubt()
-    MeshTarget("$s10MeshActors17ReachabilityActorC5doubtyyYaKFTE", order: .concurrent) { (actor: ReachabilityActor) in
-      try await actor.doubt()
-    },
-  ]
 }
