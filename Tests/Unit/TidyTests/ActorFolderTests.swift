@@ -9,7 +9,7 @@ import Testing
       "Sites", "KeySets", "Modules", "Credentials", "Login", "Challenges", "RateLimits", "Diagnosis", "JoinSecret",
       "Reachability",
     ]
-    .map { "Services/\($0)" }
+    .map { "Services/\($0)" } + ["Wire"]
 
   private static let files = SourceTree.files.filter { $0.target == "MeshActors" }
 
