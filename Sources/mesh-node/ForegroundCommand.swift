@@ -50,7 +50,7 @@ final class ForegroundCommand {
       }
       if let reason = child.poll() { return reason }
       do { try keepRegistered() } catch {
-        let message = (error as? AdminFailure)?.message ?? (error as? CommandFailure)?.message ?? "\(error)"
+        let message = (error as? AdminFailure)?.message ?? "\(error)"
         if message != reported { Terminal.errorLine("mesh-node: \(command[0]) is outside the mesh: \(message)") }
         reported = message
       }

@@ -172,12 +172,13 @@ struct UsageError: Error {
 }
 
 /// The command could not do its work: printed as is, exit 1.
-struct CommandFailure: Error {
+struct CommandFailure: Error, CustomStringConvertible {
   let message: String
   /// The `errno` behind it, where a caller tells causes apart.
   let code: Int32?
   /// A further line for the user. It takes work to find, so a caller that only tries again does not pay for it.
   var advice: (@Sendable () -> String?)?
+  var description: String { message }
 
   init(_ message: String, code: Int32? = nil) { (self.message, self.code) = (message, code) }
 }

@@ -82,7 +82,7 @@ private final class DiagnosisFolder {
         try write(answer, to: node.map { "\(name)/\($0)" } ?? name)
         if let node { nodes.insert(node) }
       } catch {
-        let problem = (error as? AdminFailure)?.message ?? (error as? CommandFailure)?.message ?? "\(error)"
+        let problem = (error as? AdminFailure)?.message ?? "\(error)"
         note("\(node ?? "all nodes"), \(part): \(problem)")
       }
     }

@@ -65,7 +65,7 @@ extension Command {
   ) { arguments in
     let predecessor = Predecessor()
     do { return try await runNode(arguments, replacing: predecessor) } catch {
-      await predecessor?.report(failure: (error as? CommandFailure)?.message ?? (error as? UsageError)?.message ?? "\(error)")
+      await predecessor?.report(failure: (error as? UsageError)?.message ?? "\(error)")
       throw error
     }
   }

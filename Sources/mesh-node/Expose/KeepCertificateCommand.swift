@@ -74,7 +74,7 @@ private struct KeepCertificateCommand {
         version = latest
       } catch {
         Terminal.errorLine(
-          Terminal.clean("warning: \((error as? CommandFailure)?.message ?? "\(error)"); trying again in a minute"))
+          Terminal.clean("warning: \("\(error)"); trying again in a minute"))
         try await Task.sleep(for: Self.pause)
       }
     }

@@ -168,7 +168,7 @@ final class ContainerFollower {
     guard plan.guardRules != nil || plan.client.isListening else {
       return "\(one.container.name) waits for node \(plan.client.node)"
     }
-    do { one.child = try start(process, one.container) } catch { return (error as? CommandFailure)?.message ?? "\(error)" }
+    do { one.child = try start(process, one.container) } catch { return "\(error)" }
     return nil
   }
 

@@ -102,7 +102,7 @@ final class EngineWatch: @unchecked Sendable {
       if events != nil { nextLook = .now + Self.quietInterval }
       tell { ($0.containers, $0.problem) = (containers, nil) }
     } catch {
-      tell { $0.problem = (error as? CommandFailure)?.message ?? "\(error)" }
+      tell { $0.problem = "\(error)" }
     }
   }
 }
