@@ -152,3 +152,9 @@ extension MeshObject {
     if let lent = borrowed[key], lent.created == record.created.number { self = holding(lent.values) }
   }
 }
+
+extension RecordKey {
+  package init(_ key: ObjectKey) {
+    self.init(group: key.kind.group, kind: key.kind.rawValue, namespace: key.namespace, name: key.name)
+  }
+}

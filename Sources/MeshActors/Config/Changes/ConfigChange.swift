@@ -1,6 +1,7 @@
 import Consensus
 import MeshObjects
 import Primitives
+import Transport
 
 /// A change of the configuration on its way to the holder of the configuration role.
 public struct ConfigChange: Sendable {
@@ -127,4 +128,10 @@ public struct ConfigReply: Codable, Sendable {
   public var revision: UInt64
   public var changes: [ObjectChange]
   public var findings: [Finding]
+}
+
+extension ConfigReply: CheckedValue {
+  package var isWithinLimits: Bool {
+    findings.flatMap { [$0.line, $0.column] }.allSatisfy(RemoteValueLimits.position.contains)
+  }
 }

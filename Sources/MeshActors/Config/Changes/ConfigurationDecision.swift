@@ -102,9 +102,3 @@ struct ConfigurationDecision {
     }
   }
 }
-
-extension RecordKey {
-  package init(_ key: ObjectKey) {
-    self.init(group: key.kind.group, kind: key.kind.rawValue, namespace: key.namespace, name: key.name)
-  }
-}

@@ -1,6 +1,7 @@
 import Inspection
 import MeshObjects
 import Problems
+import Transport
 import Trials
 
 /// A query for a node's traffic. Parts that are not wanted cost nothing.
@@ -97,5 +98,13 @@ public struct ReleaseQuestion: Sendable, Codable {
     self.service = service
     self.began = began
     self.after = after
+  }
+}
+
+extension TrafficReport: CheckedValue {
+  package var isWithinLimits: Bool {
+    let numbers = (received ?? []).flatMap { one -> [Double] in [one.rate, one.failedShare, one.p99 ?? 0] }
+    return numbers.allSatisfy { $0.isFinite && $0 >= 0 }
+      && (events ?? []).allSatisfy { RemoteValueLimits.milliseconds.contains(Int(clamping: $0.time)) }
   }
 }

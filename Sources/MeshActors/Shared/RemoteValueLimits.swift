@@ -7,7 +7,7 @@ import Transport
 // This file bounds the numbers in remote calls that their receivers compute with. All others are only compared or shown.
 
 /// Ranges that no working node leaves, and within which sums and changes of unit cannot overflow.
-private enum RemoteValueLimits {
+enum RemoteValueLimits {
   /// The range of times since 1970, which reaches beyond the year 9999.
   static let milliseconds = 0...(1 << 48)
   static let microseconds: ClosedRange<UInt64> = 0...(1 << 58)
@@ -71,19 +71,5 @@ extension CallReport: CheckedValue {
       && ([since] + calls.flatMap { [$0.first, $0.last, $0.sources?.values.max() ?? 0] }).allSatisfy {
         RemoteValueLimits.milliseconds.contains(Int(clamping: $0))
       }
-  }
-}
-
-extension TrafficReport: CheckedValue {
-  package var isWithinLimits: Bool {
-    let numbers = (received ?? []).flatMap { one -> [Double] in [one.rate, one.failedShare, one.p99 ?? 0] }
-    return numbers.allSatisfy { $0.isFinite && $0 >= 0 }
-      && (events ?? []).allSatisfy { RemoteValueLimits.milliseconds.contains(Int(clamping: $0.time)) }
-  }
-}
-
-extension ConfigReply: CheckedValue {
-  package var isWithinLimits: Bool {
-    findings.flatMap { [$0.line, $0.column] }.allSatisfy(RemoteValueLimits.position.contains)
   }
 }
