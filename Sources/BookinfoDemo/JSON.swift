@@ -129,8 +129,6 @@ private struct JSONParser {
   let bytes: [UInt8]
   var index = 0
 
-  init(bytes: [UInt8]) { self.bytes = bytes }
-
   mutating func document() throws(JSONError) -> JSON {
     let value = try value(depth: 0)
     skipBlanks()

@@ -4,10 +4,6 @@ import Primitives
 public struct AccountKey: Hashable, Comparable, Sendable, CustomStringConvertible {
   public let namespace: DNSLabel
   public let serviceAccount: DNSLabel
-  public init(namespace: DNSLabel, serviceAccount: DNSLabel) {
-    self.namespace = namespace
-    self.serviceAccount = serviceAccount
-  }
   public static func < (a: AccountKey, b: AccountKey) -> Bool {
     (a.namespace, a.serviceAccount) < (b.namespace, b.serviceAccount)
   }

@@ -184,7 +184,7 @@ import Testing
           host: bytes.extracting(request.authority))
       }
     }
-    let calls = record.report(metrics.flowLabels, now: .zero, milliseconds: 0).calls
+    let calls = record.report(metrics.reading.flowLabels, now: .zero, milliseconds: 0).calls
     let text = Self.suggestion(calls).yaml([])
     let changes = ChangeSet([ConfigSource(name: "suggested.yaml", text: text)])
     #expect(changes.findings.isEmpty, "\(changes.findings) \(text)")

@@ -28,9 +28,6 @@ import Testing
   func `HMAC-SHA-256 gives the codes of RFC 4231`(key: [UInt8], message: [UInt8], code: String) {
     let made = HMACSHA256.authenticate(message, key: key)
     #expect(hexString(made) == code)
-    #expect(HMACSHA256.isValid(made, for: message[...], key: key))
-    #expect(!HMACSHA256.isValid(made.dropLast(), for: message[...], key: key))
-    #expect(!HMACSHA256.isValid(made, for: message.dropLast(), key: key))
   }
 
   @Test func `HKDF gives the keys of RFC 5869, appendix A`() {

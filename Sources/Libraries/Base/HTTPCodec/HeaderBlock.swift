@@ -25,7 +25,6 @@ public struct HeaderField: Hashable, Sendable {
 
   public var name: Range<Int> { Int(lineStart)..<(Int(lineStart) + Int(nameLength)) }
   public var value: Range<Int> { Int(valueStart)..<Int(valueEnd) }
-  var line: Range<Int> { Int(lineStart)..<Int(lineEnd) }
 }
 
 /// The field lines of one message, as ranges of one byte array that is reused from message to message.

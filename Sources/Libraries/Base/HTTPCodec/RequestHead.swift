@@ -36,8 +36,6 @@ public struct RequestHead: Sendable {
 
   public init() {}
 
-  public var bytes: [UInt8] { headers.bytes }
-
   /// Replaces path and query. False, and no change, when the bytes cannot stand in a request line.
   @discardableResult
   public mutating func setTarget(path newPath: [UInt8], query newQuery: [UInt8]?) -> Bool {

@@ -16,8 +16,6 @@ public struct PathRoots: Sendable, Hashable {
   /// Leaves out those that have a `problem`.
   public init(_ written: [String] = []) { roots = written.compactMap(Self.components).sorted { $0.count > $1.count } }
 
-  public var isEmpty: Bool { roots.isEmpty }
-
   /// - Parameter mayBeAbstract: it may be the `@name` of an abstract socket.
   public static func problem(of root: String, mayBeAbstract: Bool) -> String? {
     guard let parts = components(root), mayBeAbstract || root.utf8.first == 0x2F else {

@@ -22,8 +22,6 @@ struct HostIndex<Value: Sendable>: Sendable {
     return nil
   }
 
-  func value(covering host: String) -> Value? { first(covering: host) { $0 } }
-
   /// Every other pattern, exact names first, the more specific before the less.
   func patterns(besides known: Set<String>) -> [String] {
     exact.keys.filter { !known.contains($0) }.sorted()

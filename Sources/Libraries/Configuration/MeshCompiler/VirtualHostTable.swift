@@ -9,8 +9,6 @@ struct VirtualHostTable {
   /// Names of the virtual hosts that have won or lost a domain.
   private(set) var rivals: Set<String> = []
 
-  var isEmpty: Bool { virtualHosts.isEmpty }
-
   /// Adds a virtual host; a domain that an earlier one claimed stays with that one. Returns its index, nil when nothing
   /// is left for it.
   @discardableResult mutating func add(name: String, domains: [String], content: Lazy<HostRoutes>) -> Int? {

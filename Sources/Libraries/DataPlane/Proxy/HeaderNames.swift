@@ -6,7 +6,6 @@ enum Names {
   static let connection = name(.connection)
   static let requestID = name(.requestID)
   static let forwardedFor = name(.forwardedFor)
-  static let forwardedProto = name(.forwardedProto)
   static let forwardedHost = name(.forwardedHost)
   static let forwardedPort = HeaderName("x-forwarded-port")
   static let externalAddress = HeaderName("x-envoy-external-address")
@@ -41,7 +40,6 @@ enum Names {
   static let serverIstioEnvoy = line(.server, "istio-envoy")
 
   static let yes = Array("true".utf8)
-  static let http = Array("http".utf8)
   static let upgradeValue = Array("upgrade".utf8)
   static let envoyPrefix = Array("x-envoy-".utf8)
   static let plainText = Array("text/plain".utf8)

@@ -9,13 +9,6 @@ public struct RouteReference: Hashable, Sendable {
   public var route: Int
   /// The alternative that matched, an index into `Route.matches`; nil when the route matches everything.
   public var match: Int?
-
-  public init(port: Int, virtualHost: Int, route: Int, match: Int?) {
-    self.port = port
-    self.virtualHost = virtualHost
-    self.route = route
-    self.match = match
-  }
 }
 
 extension RouteTable {

@@ -113,12 +113,6 @@ public struct SecretRequest: Codable, Sendable, CheckedValue {
   /// The revision of the configuration in which the caller has found the Secrets.
   public var revision: UInt64
 
-  public init(secrets: [ObjectKey], row: [UInt8], revision: UInt64) {
-    self.secrets = secrets
-    self.row = row
-    self.revision = revision
-  }
-
   package var isWithinLimits: Bool { secrets.count <= CredentialLimits.secretsMax }
 }
 

@@ -46,6 +46,4 @@ public struct DiagnosisPart: Codable, Sendable, Hashable {
       self.text = text
     }
   }
-
-  public init(files: [File]) { self.files = files }
 }

@@ -37,7 +37,6 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
     self.changed = changed
   }
 
-  var contents: Contents { cache.contents }
   var statuses: [DocumentStatus<Content>] { cache.statuses }
 
   /// Replaces the set of wanted documents, each with the time that an attempt may take. Returns when the stored copies of the

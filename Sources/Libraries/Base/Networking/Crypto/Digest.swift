@@ -46,11 +46,6 @@ public enum HMACSHA256 {
     precondition(code.count == SHA256.byteCount, "HMAC-SHA-256 is not available in this OpenSSL")
     return code
   }
-
-  /// Whether `code` is the code of `message`, compared in constant time.
-  public static func isValid(_ code: some Collection<UInt8>, for message: ArraySlice<UInt8>, key: [UInt8]) -> Bool {
-    constantTimeEqual(code, authenticate(message, key: key))
-  }
 }
 
 /// HKDF with SHA-256 (RFC 5869): one strong key out of key material, another for each purpose.

@@ -66,9 +66,6 @@ public struct RequestMetrics: Sendable {
     return tagged
   }
 
-  /// By the numbers of the flows.
-  public var flowLabels: [FlowLabels] { reading.flowLabels }
-
   static func otherFlow(_ reporter: Reporter) -> FlowLabels {
     let workload = WorkloadLabels(workload: "other", namespace: "other")
     let service = ServiceLabels(host: "other", name: "other", namespace: "other")

@@ -115,7 +115,6 @@ public struct ServiceAddress: Hashable, Comparable, Sendable, CustomStringConver
     guard host != 0, host != .max else { return nil }
     self.host = host
   }
-  public var octets: [UInt8] { [240, 240, UInt8(host >> 8), UInt8(truncatingIfNeeded: host)] }
   public static func < (a: ServiceAddress, b: ServiceAddress) -> Bool { a.host < b.host }
   public var description: String { "240.240.\(host >> 8).\(host & 0xFF)" }
 }

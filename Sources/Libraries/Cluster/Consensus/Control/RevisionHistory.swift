@@ -14,17 +14,6 @@ public struct ConfigurationRevision: Hashable, Sendable {
     public let key: RecordKey
     /// What stood there before; nil when nothing did.
     public let before: ObjectRecord?
-    public init(key: RecordKey, before: ObjectRecord?) {
-      self.key = key
-      self.before = before
-    }
-  }
-
-  public init(number: LogIndex, previous: LogIndex, author: String, changes: [Change]) {
-    self.number = number
-    self.previous = previous
-    self.author = author
-    self.changes = changes
   }
 
   /// Bytes it takes in the state, about.

@@ -16,12 +16,6 @@ public enum RegistryMessage: Hashable, Sendable {
     public let version: RowVersion
     /// Sum of the hashes of the owner's rows.
     public let hash: UInt64
-
-    public init(owner: NodeName, version: RowVersion, hash: UInt64) {
-      self.owner = owner
-      self.version = version
-      self.hash = hash
-    }
   }
 
   /// The rows of an owner above a version.

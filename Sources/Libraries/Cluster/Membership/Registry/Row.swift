@@ -244,6 +244,4 @@ public struct WorkloadRow: Hashable, Sendable {
     }
     self.labels = sorted
   }
-
-  public func label(_ key: String) -> String? { labels.first { $0.key.utf8.elementsEqual(key.utf8) }?.value }
 }

@@ -108,18 +108,12 @@ public struct Member: Hashable, Sendable {
   public var hosts: NodeHosts { record.hosts }
   public var incarnation: UInt64 { record.incarnation }
   public var locality: String { record.locality }
-  public var metadata: [UInt8] { record.metadata }
 }
 
 /// One step in the life of a member: `old` is nil when it was unknown, `new` is nil when its tombstone was forgotten.
 public struct MemberChange: Hashable, Sendable {
   public let old: Member?
   public let new: Member?
-
-  public init(old: Member?, new: Member?) {
-    self.old = old
-    self.new = new
-  }
 
   public var name: NodeName? { (new ?? old)?.name }
 }

@@ -13,7 +13,6 @@ struct RumorQueue: Hashable, Sendable {
   private var subjects: [NodeName: Int] = [:]
 
   var isEmpty: Bool { subjects.isEmpty }
-  var count: Int { buckets.reduce(0) { $0 + $1.count } }
 
   /// Queues a rumor in place of those it makes pointless: all about the same member, except other accusers' accusations.
   mutating func enqueue(_ rumor: Rumor) {
@@ -78,9 +77,4 @@ struct RumorQueue: Hashable, Sendable {
 
   /// Forgets what is queued about a member.
   mutating func drop(about name: NodeName) { remove(about: name) { _ in true } }
-
-  mutating func removeAll() {
-    buckets = []
-    subjects = [:]
-  }
 }

@@ -208,13 +208,6 @@ extension SWIM {
     announce(.alive(local), at: now, into: &effects)
   }
 
-  mutating func changeMetadata(_ metadata: [UInt8], at now: Instant, into effects: inout [Effect]) {
-    let bounded = Array(metadata.prefix(MembershipLimits.metadataBytesMax))
-    guard bounded != local.metadata, !isLeaving else { return }
-    local.metadata = bounded
-    raiseIncarnation(above: local.incarnation, at: now, into: &effects)
-  }
-
   // MARK: The table
 
   /// Enters a member that was unknown.

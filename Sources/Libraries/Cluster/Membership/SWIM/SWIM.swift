@@ -32,8 +32,6 @@ public struct SWIM: Hashable, Sendable {
     case peerLeaving(NodeName, incarnation: UInt64)
     /// The cluster has removed a member that is dead or left: nothing is kept of it.
     case forget(NodeName)
-    /// New metadata of this node, cut to the limit.
-    case metadataChanged([UInt8])
     /// New `Registry.digestHash` of this node.
     case registryDigest(UInt64)
   }
@@ -188,7 +186,6 @@ public struct SWIM: Hashable, Sendable {
       applyLeft(name, incarnation: incarnation, firstHand: true, from: name, at: now, into: &effects)
     case .forget(let name):
       if let member = table[name]?.member, !member.state.isLive { forget(member, into: &effects) }
-    case .metadataChanged(let metadata): changeMetadata(metadata, at: now, into: &effects)
     case .registryDigest(let digest): registryDigest = digest
     }
     doWhatIsDue(at: now, into: &effects)

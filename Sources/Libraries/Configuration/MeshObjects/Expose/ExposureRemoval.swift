@@ -2,8 +2,6 @@ import Primitives
 
 /// What `expose --remove` deletes and writes. A host's TLS Secret stays, so that it needs no new certificate if it returns.
 public struct ExposureRemoval: Sendable {
-  /// With the names that redirect to them.
-  public private(set) var hosts: [String] = []
   /// Routes that lose a rule.
   public private(set) var written: [String] = []
   public private(set) var deleted: [ObjectKey] = []
@@ -22,7 +20,6 @@ public struct ExposureRemoval: Sendable {
       let isSecondName: Bool = path == nil && one.routes.count == 1 && one.routes[0].redirect.map(names.contains) == true
       return one.namespace == namespace && (names.contains(one.host) || isSecondName)
     }
-    hosts = chosen.map(\.host).removingRepeats()
     var routes: [Exposure.Document] = []
     for one in chosen {
       var exposure: Exposure = Exposure(namespace: namespace, service: "any", port: 80, issuer: ExposurePlan.settings)

@@ -28,7 +28,6 @@ extension GatewayAPI {
 
     package struct Route: Sendable {
       package let key: ObjectKey
-      package let created: UInt64
       package let common: RouteParents
       /// HTTPRoute and GRPCRoute.
       package let rules: [HTTPRule]
@@ -295,11 +294,11 @@ extension GatewayAPI {
       let key = stored.key
       switch stored.object.spec {
       case .httpRoute(let route):
-        return Route(key: key, created: stored.created, common: route.common, rules: route.rules, connectionRules: [])
+        return Route(key: key, common: route.common, rules: route.rules, connectionRules: [])
       case .grpcRoute(let route):
-        return Route(key: key, created: stored.created, common: route.common, rules: route.rules, connectionRules: [])
+        return Route(key: key, common: route.common, rules: route.rules, connectionRules: [])
       case .connectionRoute(let route):
-        return Route(key: key, created: stored.created, common: route.common, rules: [], connectionRules: route.rules)
+        return Route(key: key, common: route.common, rules: [], connectionRules: route.rules)
       default: return nil
       }
     }

@@ -19,8 +19,6 @@ public struct Plan: Sendable {
   /// Findings of the change set and of the state it leads to.
   public let findings: [Finding]
   public var hasErrors: Bool { findings.hasErrors }
-  /// Whether there is anything to write.
-  public var isEmpty: Bool { changes.allSatisfy { $0.action == .unchanged } }
 
   /// Plans to apply `changeSet` over `current`.
   public init(applying changeSet: ChangeSet, to current: [StoredObject], settings: ReferenceRules.Settings) {

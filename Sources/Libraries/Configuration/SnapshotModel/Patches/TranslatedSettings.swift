@@ -68,8 +68,6 @@ public struct HeaderChanges: PatchSettings {
 
   public init() {}
 
-  public var isEmpty: Bool { request.isEmpty && response.isEmpty }
-
   mutating func append(_ later: HeaderChanges) {
     request += later.request
     response += later.response

@@ -40,8 +40,6 @@ public struct RateLimitDomain: Sendable, Hashable {
     public var others: [[UInt8]: Rule] = [:]
 
     public init() {}
-
-    public var isEmpty: Bool { exact.isEmpty && wildcards.isEmpty && others.isEmpty }
   }
 
   public struct Rule: Sendable, Hashable {

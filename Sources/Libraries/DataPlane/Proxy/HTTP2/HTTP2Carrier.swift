@@ -18,8 +18,6 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   private var peerClosed = false
   private var isTurnAsked = false
   private(set) var isClosed = false
-  /// Bytes were handed to the kernel at this moment for the last time.
-  private(set) var lastWrite = Instant.zero
 
   /// - Parameter isMesh: the calls of many clients share the connection.
   init(_ stream: consuming ByteStream, _ session: HTTP2Session, for owner: any HTTP2CarrierOwner, isMesh: Bool, worker: Worker)
@@ -34,11 +32,9 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   /// Watches the connection. Fails when the kernel cannot.
   func open() throws(SystemError) {
     registration = try worker.loop.register(stream.descriptor, self)
-    lastWrite = worker.loop.now
     flush()
   }
 
-  var pendingOutput: Int { output.pending }
   var tls: TLSSession? { stream.tls }
   var descriptor: Int32 { stream.descriptor }
   var localAddress: SocketAddress? { localAddressOf(stream.descriptor) }
@@ -128,9 +124,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
         backlog.wrote(output.pending)
         if output.isEmpty { break }
       }
-      let before = output.pending
       let result = output.flush(to: stream)
-      if output.pending < before { lastWrite = worker.loop.now }
       switch result {
       case .bytes: continue
       case .wouldBlock: return

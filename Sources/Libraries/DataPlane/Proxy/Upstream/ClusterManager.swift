@@ -19,14 +19,11 @@ struct ClusterManager {
   private var snapshot: MeshSnapshot?
   private var loads = LoadTable()
   private var clusters: [ClusterState?] = []
-  /// Clusters that the latest installation looked at.
-  private(set) var clustersVisited = 0
 
   /// Takes another snapshot. Of one that follows the last only what has changed is looked at.
   mutating func install(_ new: MeshSnapshot, _ loads: LoadTable) {
     let isNext = snapshot.map { old in new.changes?.follows(old.changes) ?? false } ?? false
     let changed = isNext ? new.changes?.clusters ?? [] : Array(new.clusters.indices)
-    clustersVisited = changed.count
     // By what the workers share of a cluster, which stays the same over snapshots.
     var known: [ObjectIdentifier: ClusterState] = [:]
     let count = new.clusters.count

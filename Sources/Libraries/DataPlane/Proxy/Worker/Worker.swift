@@ -77,8 +77,6 @@ final class Worker: TurnHandler {
   private let budgets: RateLimitBudgets
   private(set) lazy var rateLimiter = RateLimiter(of: self, budgets)
   private(set) lazy var accessLogs = AccessLogs(of: self)
-  /// For values that are made and copied at once.
-  var scratch: [UInt8] = []
   private var isTurnEndAsked = false
   private var clock = HTTPDate()
   private(set) lazy var serviceCalls = ServiceCalls(of: self)
@@ -109,7 +107,6 @@ final class Worker: TurnHandler {
     self.resolver = resolver
     random = SeededGenerator(seed: seed)
     telemetry = RequestTelemetry(seed: random.next())
-
   }
 
   deinit { relayScratch.deallocate() }

@@ -11,9 +11,4 @@ public struct AccessDenial: Sendable, Hashable {
   }
   public var action: Action
   public var rule: Authorizer.Origin?
-
-  public init(action: Action, rule: Authorizer.Origin?) {
-    self.action = action
-    self.rule = rule
-  }
 }

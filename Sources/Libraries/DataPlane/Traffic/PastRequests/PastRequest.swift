@@ -66,10 +66,10 @@ public struct PastRequest: Hashable, Sendable, Codable {
   public struct Routing: Hashable, Sendable, Codable {
     /// nil: no virtual host claims its host.
     public var virtualHost: String?
-    public var rules: [Explanation.Rule]
+    public var rules: [Explanation.Rule] = []
     /// Further rules, before or behind those.
-    public var rulesNotShown: Int
-    public var cluster: String
+    public var rulesNotShown: Int = 0
+    public var cluster: String = ""
     public var destinationRule: String?
     /// Milliseconds that the answer may take.
     public var timeout: UInt64?
@@ -80,26 +80,9 @@ public struct PastRequest: Hashable, Sendable, Codable {
     /// The endpoint's site, where that is another one.
     public var site: String?
     /// Why that one.
-    public var choice: String
+    public var choice: String = ""
     /// What is wrong with endpoints, one by one.
-    public var obstacles: [String]
-
-    public init(
-      virtualHost: String? = nil, rules: [Explanation.Rule] = [], rulesNotShown: Int = 0, cluster: String = "",
-      destinationRule: String? = nil, timeout: UInt64? = nil, endpoint: String? = nil, node: String? = nil,
-      choice: String = "", obstacles: [String] = []
-    ) {
-      self.virtualHost = virtualHost
-      self.rules = rules
-      self.rulesNotShown = rulesNotShown
-      self.cluster = cluster
-      self.destinationRule = destinationRule
-      self.timeout = timeout
-      self.endpoint = endpoint
-      self.node = node
-      self.choice = choice
-      self.obstacles = obstacles
-    }
+    public var obstacles: [String] = []
   }
 
   /// A try that came to nothing before the last one.

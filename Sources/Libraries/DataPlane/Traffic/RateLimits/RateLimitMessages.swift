@@ -15,12 +15,6 @@ public struct RateLimitAsk: Codable, Sendable, Hashable {
   public var borrower: String?
   /// Whoever is asked lends, whether it keeps the budget or not: its owner does not answer.
   public var isLastTry = false
-
-  init(budget: [UInt8], limit: Int, seconds: Int) {
-    self.budget = budget
-    self.limit = limit
-    self.seconds = seconds
-  }
 }
 
 /// Requests that a node may let through in what is left of a window.

@@ -27,11 +27,6 @@ public struct ObjectEvent: Codable, Sendable, Hashable {
   public var type: Kind
   /// As it is now; as it was last when it is deleted.
   public var object: StoredObjectInfo
-
-  public init(type: Kind, object: StoredObjectInfo) {
-    self.type = type
-    self.object = object
-  }
 }
 
 public struct RollbackRequest: Codable, Sendable {

@@ -40,12 +40,6 @@ public struct TapEvent: Codable, Sendable, Hashable {
   /// Requests that there was no room for since the last line of this kind.
   public var leftOut: UInt64?
   public var missing: MissingNode?
-
-  init(request: RequestLine? = nil, leftOut: UInt64? = nil, missing: MissingNode? = nil) {
-    self.request = request
-    self.leftOut = leftOut
-    self.missing = missing
-  }
 }
 
 /// The answer of `explain ID`: for people and for programs.

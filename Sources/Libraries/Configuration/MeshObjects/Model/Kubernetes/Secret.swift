@@ -16,8 +16,6 @@ public struct Secret: Hashable, Sendable {
   public var privateKey: [UInt8]? { data["tls.key"] ?? data["key"] }
   /// PEM: authorities that peers are verified with (`ca.crt`, or `cacert`).
   public var authorities: [UInt8]? { data["ca.crt"] ?? data["cacert"] }
-  /// PEM: revocation list (`ca.crl`, or `crl`).
-  public var revocations: [UInt8]? { data["ca.crl"] ?? data["crl"] }
 
   public static let tlsType = "kubernetes.io/tls"
 }

@@ -30,9 +30,6 @@ struct SelectedRoute {
 
   init(of exchange: Exchange) { self.exchange = exchange }
 
-  /// Nil for a request that came for a workload of this node.
-  var route: Route? { exchange.route }
-
   /// A setting of the gateway's listener; nil for a request that passes none. A copy of the listener would retain all of its parts.
   @inline(__always) func listener<Value>(_ setting: (borrowing GatewayListener) -> Value) -> Value? {
     guard exchange.isGateway, let index = exchange.caller.gateway(in: exchange.state) else { return nil }
