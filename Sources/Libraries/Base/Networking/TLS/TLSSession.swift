@@ -25,6 +25,8 @@ public final class TLSSession {
   public private(set) var peerChain: [Certificate] = []
   /// Why the connection failed; nil while it has not.
   public private(set) var failure: TLSError?
+  /// The failure is an alert with which a peer of TLS 1.3 refuses this side's certificate. Such a peer has read no data.
+  public private(set) var isOwnCertificateRefused = false
 
   let ssl: OpaquePointer
   /// Names the peer whose sessions may be resumed; nil where none may.
@@ -255,10 +257,19 @@ public final class TLSSession {
     case SSL_R_UNEXPECTED_EOF_WHILE_READING: return .truncated
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return .certificate(.noCertificate)
     // Alerts are reasons from 1000 on (SSL_AD_REASON_OFFSET).
-    case SSL_AD_REASON_OFFSET...(SSL_AD_REASON_OFFSET + 255): return .alert(queued.words)
+    case SSL_AD_REASON_OFFSET...(SSL_AD_REASON_OFFSET + 255):
+      isOwnCertificateRefused =
+        SSL_version(ssl) == TLS1_3_VERSION && Self.certificateAlerts.contains(queued.reason - SSL_AD_REASON_OFFSET)
+      return .alert(queued.words)
     default: return .violation(queued.words)
     }
   }
+
+  private static let certificateAlerts: [Int32] = [
+    SSL3_AD_HANDSHAKE_FAILURE, SSL3_AD_BAD_CERTIFICATE, SSL3_AD_UNSUPPORTED_CERTIFICATE, SSL3_AD_CERTIFICATE_REVOKED,
+    SSL3_AD_CERTIFICATE_EXPIRED, SSL3_AD_CERTIFICATE_UNKNOWN, TLS1_AD_UNKNOWN_CA, TLS1_AD_ACCESS_DENIED, TLS1_AD_DECRYPT_ERROR,
+    TLS13_AD_CERTIFICATE_REQUIRED,
+  ]
 
   private var isReported: Bool {
     if case .reported = context.trust { return true }

@@ -52,8 +52,8 @@ struct ByteStream: ~Copyable {
   var isTLS: Bool { session != nil }
   /// The TLS session; nil without TLS.
   var tls: TLSSession? { session }
-  /// Why TLS failed after the handshake, for example because the peer refused our certificate.
-  var tlsFailure: TLSError? { session?.failure }
+  /// In TLS 1.3, a server that refuses our certificate says so only after the handshake. It has read no request.
+  var certificateRefusal: TLSError? { session?.isOwnCertificateRefused == true ? session?.failure : nil }
 
   /// Offers these application protocols instead of the context's, before a client's handshake.
   func offer(protocols: [String]) throws(TLSError) { try session?.offer(protocols: protocols) }

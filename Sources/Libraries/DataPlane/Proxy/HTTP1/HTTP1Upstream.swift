@@ -39,7 +39,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   /// It carried a request before this one.
   private var isReused = false
-  /// A byte of this request was handed to the kernel.
+  /// A byte of this request was handed to the kernel, and the server may have read it.
   private var hasSent = false
   /// A byte of a response came.
   private var hasReceived = false
@@ -302,8 +302,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       ended()
       return false
     case .failed:
-      // A server that refuses our certificate says so only now (TLS 1.3), and has seen no request.
-      if let refusal = stream.tlsFailure, !hasReceived, requestsCarried == 1 {
+      if let refusal = stream.certificateRefusal, !hasReceived, requestsCarried == 1 {
+        hasSent = false
         fail(.connect(ProxyError.ConnectFailure(refusal)))
       } else {
         fail(.reset)

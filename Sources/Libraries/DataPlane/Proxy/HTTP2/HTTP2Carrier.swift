@@ -87,9 +87,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
       buffer.removeAll()
     case .wouldBlock: canRead = false
     case .endOfStream: lost(.closed)
-    case .failed:
-      // A server that refuses our certificate says so only now (TLS 1.3), and has seen no request.
-      lost(stream.tlsFailure.map { .refused($0) } ?? .reset)
+    case .failed: lost(stream.certificateRefusal.map { .refused($0) } ?? .reset)
     }
   }
 
