@@ -38,6 +38,13 @@ import Testing
     }.0
   }
 
+  @Test(arguments: [("", 1), ("x-envoy-retry-on: retriable-4xx\r\n", 1), ("x-envoy-retry-grpc-on: unavailable\r\n", 2)])
+  func `a POST is retried only on a condition that the caller has written`(fields: String, runs: Int) async throws {
+    let origin = Self.failing { Self.response(200, [("grpc-status", "14")]) }
+    _ = try await ask(origin, fields, method: "POST")
+    #expect(origin.requests.count == runs)
+  }
+
   @Test(arguments: ["GET", "POST"])
   func `a caller's conditions and number of retries come on top of the route's`(method: String) async throws {
     let origin = Self.failing(3) { Self.response(500) }

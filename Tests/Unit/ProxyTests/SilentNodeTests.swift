@@ -106,7 +106,7 @@ import Testing
 
   /// Sends requests, and loses the node once its application holds all that went there. Returns how many it held, and how many failed.
   private func loseNode(
-    holding method: String, silently: Bool, retry: RetryPolicy? = .istioDefault
+    holding method: String, silently: Bool, retry: RetryPolicy? = .istioDefault, change: (inout TestMesh) -> Void = { _ in }
   ) async throws -> (held: Int, failed: Int) {
     let (count, arrivals) = (32, DispatchSemaphore(value: 0))
     let distant = Origin { origin, wire in
@@ -118,7 +118,7 @@ import Testing
       arrivals.signal()
       return HTTPResponse(status: 200, text: "here")
     }
-    return try await withTwoNodes(distant: distant, here: here, retry: retry) { port, line in
+    return try await withTwoNodes(distant: distant, here: here, retry: retry, change: change) { port, line in
       let clients = (0..<count).map { _ in TestClient(port: port) }
       for client in clients { client.wire.send("\(method) / HTTP/1.1\r\nHost: reviews\r\nContent-Length: 0\r\n\r\n") }
       for _ in clients { _ = arrivals.wait(timeout: .testTimeout) }
@@ -136,6 +136,23 @@ import Testing
   @Test func `a POST that a lost node was working on is not sent again`() async throws {
     let (held, failed) = try await loseNode(holding: "POST", silently: false)
     #expect(held > 0 && failed == held)
+  }
+
+  @Test func `another authorizer is asked when the node of the first is lost`() async throws {
+    let application = Origin.text("allowed")
+    let (held, failed) = try await loseNode(holding: "POST", silently: false) { mesh in
+      let port = WorkloadRecord.Port(name: "http", servicePort: 80, port: application.port, protocol: .http)
+      let authorizer = ExternalAuthorizer(service: AuthorizerTests.service, form: .http(ExternalAuthorizer.HTTPForm()))
+      var workload = TestMesh.local("client", workload: 0, ports: [port])
+      workload.access = AuthorizerTests.access([(nil, authorizer)])
+      workload.calledServices = [AuthorizerTests.service: 1]
+      mesh.locals = [workload]
+      let endpoint = TestMesh.endpoint(application.port, key: 3, isLocal: true, workload: 0)
+      mesh.clusters = [mesh.cluster(endpoints: [endpoint]), mesh.cluster("authorizer")]
+    }
+    withExtendedLifetime(application) {}
+    #expect(held > 0)
+    #expect(failed == 0)
   }
 
   @Test func `without retries a request that a lost node was working on fails`() async throws {

@@ -11,6 +11,7 @@ private func decide(
   _ change: (inout RetryInput) -> Void = { _ in }
 ) -> RetryDecision {
   var input = RetryInput(policy: policy, outcome: outcome, method: method)
+  input.isSent = outcome != .connectFailed && outcome != .notProcessed
   change(&input)
   var random = SeededGenerator(seed: 4)
   return RetryDecision(input, random: &random)
@@ -22,7 +23,7 @@ private func policy(_ conditions: RetryConditions, _ codes: [UInt16] = [], attem
   RetryPolicy(attempts: attempts, conditions: conditions, statusCodes: codes)
 }
 
-private let reset = AttemptOutcome.reset(isRequestSent: true)
+private let reset = AttemptOutcome.reset
 
 private func response(_ status: UInt16, grpc: UInt8? = nil) -> AttemptOutcome {
   .response(AttemptResponse(status: status, grpcStatus: grpc))
@@ -31,7 +32,8 @@ private func response(_ status: UInt16, grpc: UInt8? = nil) -> AttemptOutcome {
 @Test(arguments: [HTTPMethod.get, .post, .patch, .delete, .connect, .other])
 func `what was never sent is retried for any method`(method: HTTPMethod) {
   #expect(isRetry(decide(.istioDefault, .connectFailed, method)))
-  #expect(isRetry(decide(.istioDefault, .reset(isRequestSent: false), method)))
+  #expect(isRetry(decide(.istioDefault, reset, method) { $0.isSent = false }))
+  #expect(isRetry(decide(policy(.resetBeforeRequest), reset, method) { $0.isSent = false }))
   #expect(decide(.istioDefault, .notProcessed, method) == .repick)
 }
 
@@ -46,6 +48,22 @@ func `an application that executed and then reset is not asked twice by default`
   #expect(decide(.istioDefault, .nodeLost, .post) == .giveUp(.notIdempotent))
   #expect(decide(.istioDefault, .nodeLost) { $0.policy?.attempts = 0 } == .giveUp(.noPolicy))
   #expect(decide(.istioDefault, .nodeLost) { $0.maxRetries = 0 } == .giveUp(.overBudget))
+}
+
+@Test func `a stale connection costs no attempt, unless the policy retries resets`() {
+  #expect(decide(nil, reset) { $0.isStale = true } == .reconnect)
+  #expect(decide(policy(.reset, attempts: 0), reset) { $0.isStale = true } == .reconnect)
+  #expect(isRetry(decide(policy(.reset), reset) { $0.isStale = true }))
+  #expect(decide(policy(.reset), .notProcessed, .post) { $0.isStale = true } == .reconnect)
+  #expect(decide(nil, reset, .post) { $0.isStale = true } == .giveUp(.noPolicy))
+}
+
+@Test(arguments: [false, true]) func `a request to another site gets another connection once`(hasReconnected: Bool) {
+  let decision = decide(nil, reset) { input in
+    input.isBetweenSites = true
+    input.hasReconnected = hasReconnected
+  }
+  #expect(decision == (hasReconnected ? .giveUp(.noPolicy) : .reconnect))
 }
 
 @Test func `a 503 of the application is not retried by default`() {
@@ -66,7 +84,7 @@ func `an application that executed and then reset is not asked twice by default`
     (.gatewayError, response(502), true), (.gatewayError, response(504), true), (.gatewayError, .perTryTimeout, true),
     (.reset, reset, true), (.reset, response(503), false), (.connectFailure, reset, false),
     (.connectFailure, .connectFailed, true), (.retriable4xx, response(409), true), (.retriable4xx, response(404), false),
-    (.resetBeforeRequest, reset, false), (.resetBeforeRequest, .reset(isRequestSent: false), true),
+    (.resetBeforeRequest, reset, false),
     (.refusedStream, .connectFailed, false), (.grpcCancelled, response(200, grpc: 1), true),
     (.grpcDeadlineExceeded, response(200, grpc: 4), true), (.grpcInternal, response(200, grpc: 13), true),
     (.grpcResourceExhausted, response(200, grpc: 8), true), (.grpcUnavailable, response(200, grpc: 13), false),
@@ -84,9 +102,8 @@ func `each word of retryOn names its own outcomes`(conditions: RetryConditions, 
   #expect(decide(policy(.retriableStatusCodes, [418]), response(419)) == .giveUp(.conditionNotListed))
 }
 
-@Test func `overflow is never retried, nor what is marked overloaded or rate limited`() {
+@Test func `what is marked overloaded or rate limited is not retried`() {
   let all = policy(RetryConditions(rawValue: .max), [429, 503])
-  #expect(decide(all, .overflow) == .giveUp(.overflow))
   #expect(decide(all, .response(AttemptResponse(status: 503, isOverloaded: true))) == .giveUp(.markedByUpstream))
   let limited = AttemptOutcome.response(AttemptResponse(status: 429, isRateLimited: true))
   #expect(decide(policy(.retriableStatusCodes, [429]), limited) == .giveUp(.markedByUpstream))
@@ -116,7 +133,8 @@ func `each word of retryOn names its own outcomes`(conditions: RetryConditions, 
 @Test func `a back-off that is the least wait is waited for, with jitter on top`() {
   var random = SeededGenerator(seed: 5)
   for (retry, factor) in [(0, 1), (1, 3), (9, 10)] {
-    var input = RetryInput(policy: policy(.reset, attempts: 10), outcome: reset, method: .get, retriesDone: retry)
+    var input = RetryInput(policy: policy(.reset, attempts: 10), outcome: reset, method: .get)
+    input.retriesDone = retry
     input.waitsAtLeastBackoff = true
     let pauses = (0..<500).map { _ -> Duration in
       if case .retry(let pause) = RetryDecision(input, random: &random) { pause } else { .zero }
@@ -216,16 +234,20 @@ func `under the default policy what may have been executed is never sent again`(
     var input = RetryInput(policy: .istioDefault, outcome: .connectFailed, method: method)
     tries: for _ in 0..<20 {
       let outcomes: [(AttemptOutcome, mayHaveRun: Bool)] = [
-        (.connectFailed, false), (.notProcessed, false), (.reset(isRequestSent: false), false),
-        (.reset(isRequestSent: true), true), (.nodeLost, true), (.perTryTimeout, true),
+        (.connectFailed, false), (.notProcessed, false), (.reset, false),
+        (.connectFailed, true), (.notProcessed, true), (.reset, true), (.nodeLost, true), (.perTryTimeout, true),
         (.response(AttemptResponse(status: UInt16(400 + generator.index(below: 200)))), true),
         (.response(AttemptResponse(status: 200, grpcStatus: UInt8(generator.index(below: 17)))), true),
       ]
       let (outcome, mayHaveRun) = outcomes[generator.index(below: outcomes.count)]
       if mayHaveRun { executions += 1 }
       input.outcome = outcome
+      input.isSent = mayHaveRun
+      input.isStale = generator.index(below: 4) == 0
+      input.isBetweenSites = generator.index(below: 4) == 0
       switch RetryDecision(input, random: &random) {
       case .giveUp: break tries
+      case .reconnect: input.hasReconnected = true
       case .repick: input.repicksDone += 1
       case .retry: input.retriesDone += 1
       }

@@ -262,12 +262,24 @@ import Traffic
 
   @Test func `19. overflow is never retried`() throws {
     let snapshot = try mesh(Self.http("{retries: {attempts: 5, retryOn: '5xx,reset,connect-failure'}, \(Self.toWeb)}"))
-    #expect(decision(try route(snapshot, plan(snapshot)).retry, .overflow) == .giveUp(.overflow))
+    let overflow = AttemptResponse(status: 503, isOverloaded: LocalReply(.overflow).isOverloaded)
+    #expect(decision(try route(snapshot, plan(snapshot)).retry, .response(overflow)) == .giveUp(.markedByUpstream))
   }
 
-  private func decision(_ policy: RetryPolicy?, _ outcome: AttemptOutcome) -> RetryDecision {
+  @Test(arguments: ["", ", retryOn: 'connect-failure,refused-stream,unavailable,cancelled,retriable-status-codes'"])
+  func `a written retryOn holds for gRPC calls, also with the words of the default`(retryOn: String) throws {
+    let snapshot = try mesh(Self.http("{retries: {attempts: 3\(retryOn)}, \(Self.toWeb)}"))
+    let unavailable = AttemptOutcome.response(AttemptResponse(status: 200, grpcStatus: 14))
+    let result = decision(try route(snapshot, plan(snapshot)).retry, unavailable, .post)
+    let isRetried = if case .retry = result { true } else { false }
+    #expect(isRetried == !retryOn.isEmpty)
+  }
+
+  private func decision(_ policy: RetryPolicy?, _ outcome: AttemptOutcome, _ method: HTTPMethod = .get) -> RetryDecision {
     var random = SeededGenerator(seed: 1)
-    return RetryDecision(RetryInput(policy: policy, outcome: outcome, method: .get), random: &random)
+    var input = RetryInput(policy: policy, outcome: outcome, method: method)
+    input.isSent = outcome != .connectFailed
+    return RetryDecision(input, random: &random)
   }
 
   /// Whether a call may enter the workload `web`, from that of a principal or from a stranger; without a request as an opaque

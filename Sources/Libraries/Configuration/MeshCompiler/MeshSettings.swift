@@ -134,6 +134,7 @@ extension RetryPolicy {
     if let retryOn = written.retryOn {
       let words = RetryWords.parse(retryOn)
       conditions = words.conditions
+      implied = []
       statusCodes = words.statusCodes
     }
     avoidPreviousHosts = written.retryIgnorePreviousHosts

@@ -7,12 +7,15 @@ public struct RetryPolicy: Sendable, Hashable {
   public var statusCodes: [UInt16]
   public var avoidPreviousHosts: Bool
   public var remoteLocalities: Bool
+  /// The conditions that come from the default and that nobody has written. They never make a POST run twice.
+  public var implied: RetryConditions
   /// Back-off base; the maximum is ten times it, with full jitter.
   public var backoff: Duration
 
   public init(
     attempts: Int, perTryTimeout: Duration? = nil, conditions: RetryConditions, statusCodes: [UInt16] = [],
-    avoidPreviousHosts: Bool = true, remoteLocalities: Bool = false, backoff: Duration = .milliseconds(25)
+    avoidPreviousHosts: Bool = true, remoteLocalities: Bool = false, implied: RetryConditions = [],
+    backoff: Duration = .milliseconds(25)
   ) {
     self.attempts = attempts
     self.perTryTimeout = perTryTimeout
@@ -20,12 +23,14 @@ public struct RetryPolicy: Sendable, Hashable {
     self.statusCodes = statusCodes
     self.avoidPreviousHosts = avoidPreviousHosts
     self.remoteLocalities = remoteLocalities
+    self.implied = implied
     self.backoff = backoff
   }
 
   /// Two retries on what never reached the application (Istio's default, retry.go).
   public static let istioDefault = RetryPolicy(
-    attempts: 2, conditions: [.connectFailure, .refusedStream, .grpcUnavailable, .grpcCancelled, .retriableStatusCodes])
+    attempts: 2, conditions: [.connectFailure, .refusedStream, .grpcUnavailable, .grpcCancelled, .retriableStatusCodes],
+    implied: [.connectFailure, .refusedStream, .grpcUnavailable, .grpcCancelled])
   /// Before the application has seen a request, it is sent again twice (Istio, retry.go).
   public static let istioInboundDefault = RetryPolicy(attempts: 2, conditions: .resetBeforeRequest)
 }

@@ -139,7 +139,7 @@ public enum ProxyLimits {
   static let serviceCallDepthMax = 6
   /// Bytes of such a service's answer: what gRPC's clients take where nobody says otherwise.
   static let serviceAnswerBytes = 4 << 20
-  /// Times that such a call is tried while no server has seen it: enough for one that has just gone, and its successor.
+  /// Times that such a call is tried: enough for a server that has just gone, and its successor.
   static let serviceCallTries = 3
   /// How long spans, and log records, are gathered before they are sent (Envoy).
   static let spanExportPause: Duration = .seconds(5)

@@ -2,19 +2,16 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// How one try ended.
+/// How one try ended. Whether the request was sent is a fact of its own: `RetryInput.isSent`.
 public enum AttemptOutcome: Hashable, Sendable {
-  /// No connection came about: nothing was sent.
   case connectFailed
   /// The peer said that it did not process the request: refused stream, stream above GOAWAY's last, or a node without the workload.
   case notProcessed
-  /// The connection or stream ended before response headers. `isRequestSent`: at least one byte may have left.
-  case reset(isRequestSent: Bool)
-  /// The whole connection to the endpoint's node ended or fell silent before response headers. The request may have arrived.
+  /// The connection or stream ended before response headers.
+  case reset
+  /// The whole connection to the endpoint's node ended or fell silent before response headers.
   case nodeLost
   case perTryTimeout
-  /// The circuit breaker refused the try.
-  case overflow
   case response(AttemptResponse)
 }
 
@@ -42,17 +39,25 @@ public struct RetryInput: Hashable, Sendable {
   /// nil = no retries.
   public var policy: RetryPolicy?
   public var outcome: AttemptOutcome
-  public var method: HTTPMethod
+  /// A byte of the request has left, and the peer has not declared it unread. Only the connection that carried it may clear this.
+  public var isSent = true
+  /// The connection was a kept one, and its peer has sent nothing since the request.
+  public var isStale = false
+  /// The whole connection to another site has ended.
+  public var isBetweenSites = false
+  /// Running the request twice does no harm.
+  public var isIdempotent: Bool
   /// Tries before this one that the policy allowed.
-  public var retriesDone: Int
+  public var retriesDone = 0
   /// Times the request was already sent elsewhere because a node had not processed it.
-  public var repicksDone: Int
+  public var repicksDone = 0
+  public var hasReconnected = false
   /// The request body can be sent once more from its first byte.
-  public var canReplayBody: Bool
+  public var canReplayBody = true
   /// A byte of a response has gone to the client.
-  public var hasResponseBegun: Bool
+  public var hasResponseBegun = false
   /// Concurrent retries and requests of the cluster.
-  public var load: ClusterLoad
+  public var load = ClusterLoad()
   /// `connectionPool.http.maxRetries`; nil = the default budget.
   public var maxRetries: Int?
   /// `retryBudget`, which takes the place of `maxRetries`.
@@ -60,66 +65,56 @@ public struct RetryInput: Hashable, Sendable {
   /// The policy's back-off is the least wait (Gateway API); otherwise jitter may take all of it (Envoy).
   public var waitsAtLeastBackoff = false
 
-  public init(
-    policy: RetryPolicy?, outcome: AttemptOutcome, method: HTTPMethod, retriesDone: Int = 0, repicksDone: Int = 0,
-    canReplayBody: Bool = true, hasResponseBegun: Bool = false, load: ClusterLoad = ClusterLoad(), maxRetries: Int? = nil
-  ) {
+  public init(policy: RetryPolicy?, outcome: AttemptOutcome, method: HTTPMethod) {
     self.policy = policy
     self.outcome = outcome
-    self.method = method
-    self.retriesDone = retriesDone
-    self.repicksDone = repicksDone
-    self.canReplayBody = canReplayBody
-    self.hasResponseBegun = hasResponseBegun
-    self.load = load
-    self.maxRetries = maxRetries
+    isIdempotent = method.isIdempotent
   }
 }
 
-/// Whether a request is sent again, and if not, why.
+/// Whether a request is sent again, and if not, why. Requests of clients and the proxy's own calls both go by it.
 public enum RetryDecision: Hashable, Sendable {
+  /// Send it on another connection at once. The endpoint is not to blame, and the try does not count.
+  case reconnect
   /// Send it elsewhere at once; counts as a repick, not as a retry.
   case repick
   /// Send it again after the pause; counts as a retry.
   case retry(after: Duration)
   case giveUp(Reason)
 
-  public enum Reason: String, Hashable, Sendable, CaseIterable {
-    case noPolicy = "no_policy"
-    case conditionNotListed = "condition_not_listed"
-    case notIdempotent = "not_idempotent"
-    case exhausted
-    case bodyNotReplayable = "body_not_replayable"
-    case responseBegun = "response_begun"
-    case overBudget = "over_budget"
-    case overflow
-    case markedByUpstream = "marked_by_upstream"
+  public enum Reason: Hashable, Sendable {
+    case noPolicy, conditionNotListed, notIdempotent, exhausted, bodyNotReplayable, responseBegun, overBudget, markedByUpstream
   }
 
-  /// Decides by three classes, stricter than Istio (which replays what may have been processed):
-  /// never sent or provably not processed → any method; sent → idempotent methods, or when the user's own `retryOn` names
-  /// the condition; otherwise never.
+  /// A request that was sent is repeated only if it is idempotent, or if somebody has written the condition. Istio is less strict.
   public init(_ input: RetryInput, random: inout SeededGenerator) {
     self = Self.decide(input, random: &random)
   }
 
   private static func decide(_ input: RetryInput, random: inout SeededGenerator) -> RetryDecision {
     if input.hasResponseBegun { return .giveUp(.responseBegun) }
-    if input.outcome == .overflow { return .giveUp(.overflow) }
-    if input.outcome == .notProcessed, input.repicksDone < TrafficLimits.repicksMax {
-      return input.canReplayBody ? .repick : .giveUp(.bodyNotReplayable)
-    }
-    guard let policy = input.policy, policy.attempts > 0 else { return .giveUp(.noPolicy) }
+    guard input.canReplayBody else { return .giveUp(.bodyNotReplayable) }
+    let policy = input.policy.flatMap { $0.attempts > 0 ? $0 : nil }
+    let isHarmless = !input.isSent || input.isIdempotent
+    let isConnectionsFault = input.isStale || input.isBetweenSites && !input.hasReconnected
+    // Where the policy itself retries resets, they count against its attempts.
+    let isCounted = input.isSent && policy?.conditions.contains(.reset) == true
+    if isConnectionsFault, isHarmless, !isCounted { return .reconnect }
+    if input.outcome == .notProcessed, !input.isSent, input.repicksDone < TrafficLimits.repicksMax { return .repick }
+    guard let policy else { return .giveUp(.noPolicy) }
     if case .response(let response) = input.outcome {
       let mayRetryLimited = policy.conditions.contains(.rateLimited) && !response.isOverloaded
       if response.isOverloaded || response.isRateLimited && !mayRetryLimited { return .giveUp(.markedByUpstream) }
     }
-    guard policy.lists(input.outcome) else { return .giveUp(.conditionNotListed) }
-    guard input.outcome.isUnsent || input.method.isIdempotent || !policy.isIstioDefault else { return .giveUp(.notIdempotent) }
+    // Envoy sees a lost node as a reset. The default adds this case, since it is no fault of the request or the application.
+    let isImplied = input.outcome == .nodeLost && !policy.implied.isEmpty
+    guard isImplied || policy.lists(input, in: policy.conditions) else { return .giveUp(.conditionNotListed) }
+    guard isHarmless || policy.lists(input, in: policy.conditions.subtracting(policy.implied)) else {
+      return .giveUp(.notIdempotent)
+    }
     guard input.retriesDone < policy.attempts else { return .giveUp(.exhausted) }
-    guard input.canReplayBody else { return .giveUp(.bodyNotReplayable) }
     // All requests of a lost node fail at once, and other nodes only take over its share of the load.
-    let addsLoad = !input.outcome.isUnsent && input.outcome != .nodeLost
+    let addsLoad = input.isSent && input.outcome != .nodeLost
     guard input.load.allowsRetry(addsLoad: addsLoad, maxRetries: input.maxRetries, budget: input.budget) else {
       return .giveUp(.overBudget)
     }
@@ -135,37 +130,18 @@ public enum RetryDecision: Hashable, Sendable {
   }
 }
 
-extension AttemptOutcome {
-  /// Class one: the application cannot have seen the request.
-  public var isUnsent: Bool {
-    switch self {
-    case .connectFailed, .notProcessed, .reset(isRequestSent: false): true
-    case .reset, .nodeLost, .perTryTimeout, .overflow, .response: false
-    }
-  }
-}
-
 extension RetryPolicy {
-  /// Istio's default conditions: nothing in them was asked for by the user.
-  var isIstioDefault: Bool { conditions == RetryPolicy.istioDefault.conditions && statusCodes.isEmpty }
-
-  /// Whether `retryOn` names this outcome (Envoy's meaning of each word).
-  func lists(_ outcome: AttemptOutcome) -> Bool {
-    let anyReset: RetryConditions = [.reset, .serverError, .gatewayError]
-    switch outcome {
-    case .connectFailed: return !conditions.isDisjoint(with: anyReset.union([.connectFailure, .resetBeforeRequest]))
-    case .notProcessed: return !conditions.isDisjoint(with: anyReset.union([.refusedStream, .resetBeforeRequest]))
-    case .reset(isRequestSent: false):
-      return !conditions.isDisjoint(with: anyReset.union([.connectFailure, .resetBeforeRequest]))
-    case .reset(isRequestSent: true), .perTryTimeout: return !conditions.isDisjoint(with: anyReset)
-    // Envoy sees a reset. The default adds this case, since it is no fault of the request or the application.
-    case .nodeLost: return isIstioDefault || !conditions.isDisjoint(with: anyReset)
-    case .overflow: return false
-    case .response(let response): return lists(response)
+  /// Whether one of the conditions names the outcome (Envoy's meaning of each word).
+  fileprivate func lists(_ input: RetryInput, in conditions: RetryConditions) -> Bool {
+    if case .response(let response) = input.outcome { return lists(response, in: conditions) }
+    var words: RetryConditions = [.reset, .serverError, .gatewayError]
+    if !input.isSent {
+      words.formUnion([.resetBeforeRequest, input.outcome == .notProcessed ? .refusedStream : .connectFailure])
     }
+    return !conditions.isDisjoint(with: words)
   }
 
-  private func lists(_ response: AttemptResponse) -> Bool {
+  private func lists(_ response: AttemptResponse, in conditions: RetryConditions) -> Bool {
     let status = response.status
     if conditions.contains(.serverError), (500...599).contains(status) { return true }
     if conditions.contains(.gatewayError), (502...504).contains(status) { return true }

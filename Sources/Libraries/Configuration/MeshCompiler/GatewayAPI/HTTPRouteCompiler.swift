@@ -270,6 +270,7 @@ extension GatewayAPI {
       policy.attempts = attempts
       policy.perTryTimeout = rule.backendTimeout.flatMap { $0 > .zero ? $0 : nil }
       policy.conditions.formUnion([.connectFailure, .reset, .retriableStatusCodes])
+      policy.implied = []
       policy.statusCodes = written.codes.map { UInt16(clamping: $0) }.sorted()
       if let backoff = written.backoff { policy.backoff = backoff }
       return policy

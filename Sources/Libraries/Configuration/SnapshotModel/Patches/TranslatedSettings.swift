@@ -94,6 +94,7 @@ public struct RetryPatch: PatchSettings {
   func merged(into policy: RetryPolicy?) -> RetryPolicy {
     var policy = policy ?? RetryPolicy(attempts: 1, conditions: [], avoidPreviousHosts: false)
     policy.conditions = conditions ?? policy.conditions
+    if conditions != nil { policy.implied = [] }
     policy.attempts = attempts ?? policy.attempts
     policy.perTryTimeout = perTryTimeout ?? policy.perTryTimeout
     policy.backoff = backoff ?? policy.backoff

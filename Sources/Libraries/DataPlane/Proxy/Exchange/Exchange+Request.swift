@@ -286,8 +286,7 @@ extension Exchange {
   /// With `maxConnections` open, a request waits for one of this worker's to be free; with `http1MaxPendingRequests` waiting
   /// too, it is answered 503 UO.
   func waitForConnection(_ policy: ConnectionPoolPolicy?) {
-    retries.tried.removeLast(min(1, retries.tried.count))
-    retries.attempts -= 1
+    retries.forgetAttempt()
     uncount(wakingOthers: false)
     worker.loop.cancel(timers.perTry)
     timers.perTry = .none

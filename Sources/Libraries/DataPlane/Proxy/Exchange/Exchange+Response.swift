@@ -36,7 +36,9 @@ extension Exchange: UpstreamObserver {
     if response.status == 101 { return switchProtocols(&response) }
     let isNotProcessed = attempt.isMesh && response.headers.contains(.notProcessed)
     if isNotProcessed || response.status >= 400 || routing.overrides != nil || response.headers.contains(.grpcStatus) {
-      if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response))) { return }
+      if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response)), isSent: !isNotProcessed) {
+        return
+      }
       managed?.gatewayResponse?.isAnsweredByMesh = isNotProcessed
     }
     passOn(&response)
@@ -195,9 +197,7 @@ extension Exchange: UpstreamObserver {
     case .connecting:
       worker.counters.upstreamConnectFailures += 1
       attemptFailed(failure)
-    case .sending:
-      if mayReconnect(failure) { return reconnect() }
-      attemptFailed(failure)
+    case .sending: attemptFailed(failure)
     case .responding:
       if makeWayForReply() { return reply(failure.error) }
       if managed?.gatewayResponse?.isReplaced == true { return endResponse(trailers: nil) }
@@ -216,50 +216,29 @@ extension Exchange: UpstreamObserver {
     }
   }
 
-  /// A kept connection that ended before any byte of an answer was closed by its peer while it lay idle: the request may
-  /// go on a new one when nothing of it left, or when doing it twice does no harm.
-  private func mayReconnect(_ failure: UpstreamFailure) -> Bool {
-    // Where the route itself tries resets again, they count against its attempts.
-    if failure.isSent, routeRetry?.conditions.contains(.reset) ?? false { return false }
-    return (failure.isStale || failure.isBetweenSites && !retries.mustOpenNew) && body.isReplayable
-      && (!failure.isSent || head.method.isIdempotent)
-  }
-
-  private func reconnect() {
-    uncount()
-    retries.tried.removeLast(min(1, retries.tried.count))
-    retries.mustOpenNew = true
-    retries.attempts -= 1
-    beginAttempt()
-  }
-
   /// The current try came to nothing before a response.
   func attemptFailed(_ failure: UpstreamFailure) {
     attempt.isReady = false
-    let outcome: AttemptOutcome
-    switch failure.reason {
-    case .connect(let why):
+    guard let outcome = failure.outcome else {
+      // The endpoint is not to blame.
+      if failure.reason == .malformed(.unfitForHPACK), !failure.isSent { return reply(.headersTooLarge) }
+      settleAttempt(status: 0)
+      return reply(failure.error)
+    }
+    var input = retryInput(after: outcome)
+    failure.describe(in: &input)
+    let decision = RetryDecision(input, random: &worker.random)
+    if case .connect(let why) = failure.reason {
       if why != .outOfFiles, attempt.isCounted, let ticket = attempt.ticket {
         routing.clusterState?.balancer.report(.connectFailed, ticket, now: now)
       }
       if why != .outOfFiles { countForRelease(status: 0) }
       info.transportFailure = Self.text(why)
       info.tlsFault = if case .tls(let fault, _) = why { fault } else { nil }
-      outcome = .connectFailed
-    case .notProcessed: outcome = .notProcessed
-    case .closed, .reset: outcome = failure.isNodeLost && failure.isSent ? .nodeLost : .reset(isRequestSent: failure.isSent)
-    case .malformed: outcome = .response(AttemptResponse(status: 502))
-    }
-    switch failure.reason {
-    case .connect, .notProcessed: break
-    // The endpoint is not to blame.
-    case .malformed(.unfitForHPACK) where !failure.isSent: return reply(.headersTooLarge)
-    case .malformed:
+    } else if outcome != .notProcessed, decision != .reconnect {
       settleAttempt(status: 0)
-      return reply(failure.error)
-    case .closed, .reset: settleAttempt(status: 0)
     }
-    if !isHopeless(failure), tryAgain(after: outcome) { return }
+    if !isHopeless(failure), carryOut(decision, for: input) { return }
     // Only another node may be told to go elsewhere; a client hears of a reset.
     let isOurs = failure.reason == .notProcessed && peers.inbound == nil
     var answer = ProxyReply(isOurs ? .upstreamReset : failure.error, isRetried: retries.attempts > 1)
@@ -291,33 +270,50 @@ extension Exchange: UpstreamObserver {
   }
 
   /// Asks whether the request goes elsewhere, and begins that; false when this try was the last.
-  func tryAgain(after outcome: AttemptOutcome) -> Bool {
-    var input = RetryInput(
-      policy: retryPolicy, outcome: outcome, method: head.method, retriesDone: retries.count, repicksDone: retries.repicks,
-      canReplayBody: body.isReplayable, hasResponseBegun: phase == .responding)
+  func tryAgain(after outcome: AttemptOutcome, isSent: Bool = true) -> Bool {
+    var input = retryInput(after: outcome)
+    input.isSent = isSent
+    return carryOut(RetryDecision(input, random: &worker.random), for: input)
+  }
+
+  private func retryInput(after outcome: AttemptOutcome) -> RetryInput {
+    var input = RetryInput(policy: retryPolicy, outcome: outcome, method: head.method)
+    input.retriesDone = retries.count
+    input.repicksDone = retries.repicks
+    input.hasReconnected = retries.mustOpenNew
+    input.canReplayBody = body.isReplayable
+    input.hasResponseBegun = phase == .responding
     input.waitsAtLeastBackoff = route?.origin?.isGatewayAPI ?? false
     if let cluster = routing.cluster, let clusterState = routing.clusterState, snapshot.clusters.indices.contains(cluster) {
       input.maxRetries = snapshot.clusters[cluster].connectionPool.maxRetries
       input.budget = snapshot.clusters[cluster].connectionPool.retryBudget
       input.load = clusterState.load.current(for: input.budget, at: now)
     }
-    switch RetryDecision(input, random: &worker.random) {
+    return input
+  }
+
+  private func carryOut(_ decision: RetryDecision, for input: RetryInput) -> Bool {
+    switch decision {
     case .giveUp(let reason):
-      if outcome.isUnsent, waitForEndpoint(leaveAttempt: { leaveAttempt(after: outcome) }) { return true }
+      if !input.isSent, waitForEndpoint(leaveAttempt: { leaveAttempt(after: input.outcome) }) { return true }
       if reason == .exhausted, retries.count > 0 { info.flags.insert(.upstreamRetryLimitExceeded) }
       return false
+    case .reconnect:
+      retries.forgetAttempt()
+      retries.mustOpenNew = true
+      uncount()
+      beginAttempt()
     case .repick:
       retries.repicks += 1
-      leaveAttempt(after: outcome)
+      leaveAttempt(after: input.outcome)
       beginAttempt()
-      return true
     case .retry(let wait):
       retries.count += 1
       worker.counters.retries += 1
-      leaveAttempt(after: outcome)
+      leaveAttempt(after: input.outcome)
       if wait <= .milliseconds(1) { beginAttempt() } else { pause(wait, then: .retry) }
-      return true
     }
+    return true
   }
 
   /// A node that did not answer for seconds does not a moment later, and there is no other.

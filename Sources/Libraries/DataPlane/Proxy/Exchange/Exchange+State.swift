@@ -87,6 +87,11 @@ extension Exchange {
       // There is nearly always one, and `removeAll` costs as much as four.
       while self.tried.popLast() != nil {}
     }
+
+    mutating func forgetAttempt() {
+      _ = tried.popLast()
+      attempts -= 1
+    }
   }
 
   /// The request's body, as far as another try may need it again.

@@ -85,7 +85,6 @@ extension Exchange {
     case .notProcessed: return nil
     case .connectFailed: (status, flags) = (503, .upstreamConnectionFailure)
     case .reset, .nodeLost: (status, flags) = (503, .upstreamConnectionTermination)
-    case .overflow: (status, flags) = (503, .upstreamOverflow)
     case .perTryTimeout: (status, flags) = (0, .downstreamConnectionTermination)
     case .response(let response):
       (status, flags) = (response.status, refusal)

@@ -22,6 +22,7 @@ struct RequestOverrides {
     guard written != nil || !conditions.isEmpty else { return nil }
     var policy = written ?? RetryPolicy(attempts: 1, conditions: [])
     policy.conditions.formUnion(conditions)
+    policy.implied.subtract(conditions)
     if !statusCodes.isEmpty { policy.statusCodes = Array(Set(policy.statusCodes + statusCodes)).sorted() }
     if let attempts { policy.attempts = attempts }
     return policy

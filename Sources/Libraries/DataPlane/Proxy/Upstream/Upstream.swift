@@ -60,7 +60,7 @@ extension UpstreamObserver {
 /// Why a try could not be carried to its end, and how much of it may have been seen.
 struct UpstreamFailure: Equatable {
   enum Reason: Equatable {
-    /// No connection came about: refused, unreachable, timed out, or TLS failed. Nothing was sent.
+    /// No connection came about: refused, unreachable, timed out, or TLS failed.
     case connect(ProxyError.ConnectFailure)
     /// The peer said that it did not process the request, so it is safe elsewhere: a refused stream, or one beyond GOAWAY's
     /// last (RFC 9113 8.7).
@@ -74,8 +74,8 @@ struct UpstreamFailure: Equatable {
   }
 
   var reason: Reason
-  /// A byte of the request may have reached the peer.
-  var isSent = true
+  /// A byte of the request has left, and the peer has not declared it unread. The upstream knows this; `reason` does not tell it.
+  let isSent: Bool
   /// A kept connection that ended before a byte of an answer: its peer had closed it while it lay idle.
   var isStale = false
   /// The peer gave no sign of life any more: nothing else should be sent there for now.
@@ -89,6 +89,22 @@ struct UpstreamFailure: Equatable {
     self.reason = reason
     self.isSent = isSent
     self.isStale = isStale
+  }
+
+  /// Nil for a malformed message, which another try would not mend.
+  var outcome: AttemptOutcome? {
+    switch reason {
+    case .connect: .connectFailed
+    case .notProcessed: .notProcessed
+    case .closed, .reset: isNodeLost && isSent ? .nodeLost : .reset
+    case .malformed: nil
+    }
+  }
+
+  func describe(in input: inout RetryInput) {
+    input.isSent = isSent
+    input.isStale = isStale
+    input.isBetweenSites = isBetweenSites
   }
 
   /// The cause that the client is told.

@@ -189,7 +189,6 @@ struct PastRequestRecorder {
       case .reset: "the connection was closed before an answer"
       case .nodeLost: "the connection to its node was lost before an answer"
       case .perTryTimeout: "no answer within the time of one try"
-      case .overflow: "too many requests were under way"
       case .response(let response): "answered \(response.status)"
       }
     failures.tries.append(

@@ -120,7 +120,6 @@ struct RequestTracing {
     switch outcome {
     case .response(let response): endAttemptSpan(status: response.status, [])
     case .connectFailed: endAttemptSpan(status: 503, .upstreamConnectionFailure)
-    case .overflow: endAttemptSpan(status: 503, .upstreamOverflow)
     case .perTryTimeout: endAttemptSpan(status: 504, .upstreamRequestTimeout)
     case .notProcessed, .reset, .nodeLost: endAttemptSpan(status: 503, .upstreamRemoteReset)
     }

@@ -37,8 +37,9 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   struct Terms {
     var timeout: Duration
     var isGRPC = false
-    /// Times that it may be tried while no server has seen the request.
     var triesMax = 1
+    /// The call may run twice, whatever its method.
+    var isRepeatable = false
     /// Never on a connection that a client's request could have, so that copies cannot make requests wait.
     var isMirror = false
     /// More of the request may follow for as long as the call lasts.
@@ -64,6 +65,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private var endpoint: Endpoint?
   private var tried: [UInt64] = []
   private var tries = 0
+  private var hasResponse = false
   private var upstream: (any Upstream)?
   private var timer = TimerToken.none
   private var began: Instant
@@ -272,13 +274,22 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     } else if failure.reason != .notProcessed {
       settle(status: 0)
     }
-    let flags: ResponseFlags = isConnect ? .upstreamConnectionFailure : .upstreamConnectionTermination
+    result.status = 503
+    result.flags = isConnect ? .upstreamConnectionFailure : .upstreamConnectionTermination
+    guard let outcome = failure.outcome, tries < terms.triesMax else { return end(failure.error) }
+    var input = RetryInput(policy: .istioDefault, outcome: outcome, method: request.method)
+    failure.describe(in: &input)
+    if terms.isRepeatable { input.isIdempotent = true }
+    input.hasReconnected = tries > 1
+    input.hasResponseBegun = hasResponse
+    switch RetryDecision(input, random: &worker.random) {
+    case .giveUp: return end(failure.error)
     // Another connection to the same server may do.
-    let isConnectionsFault = failure.isStale || failure.reason == .notProcessed
-    guard !failure.isSent || isConnectionsFault, tries < terms.triesMax else { return fail(503, flags, failure.error) }
-    (result.status, result.flags) = (503, flags)
+    case .reconnect, .repick: tried.removeLast()
+    // The next try goes to another endpoint, so it needs no pause.
+    case .retry: break
+    }
     lastError = failure.error
-    if isConnectionsFault { tried.removeLast() }
     leaveEndpoint()
     beginAttempt()
   }
@@ -396,6 +407,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
 
   func upstreamResponded(_ head: inout ResponseHead) {
     (result.status, result.flags) = (UInt16(clamping: head.status), [])
+    hasResponse = true
     if terms.isGRPC { result.grpcStatus = GRPCStatus.read(head.headers) }
     if head.status == 101 { return end(.upstreamProtocolError) }
     observer?.callResponded(head)

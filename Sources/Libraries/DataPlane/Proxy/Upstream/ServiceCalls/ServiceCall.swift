@@ -79,7 +79,7 @@ final class ServiceCall: ClusterCallObserver {
     var head = request.head
     request.depth?.write(to: &head)
     let terms = ClusterCall.Terms(
-      timeout: request.timeout, isGRPC: request.isGRPC, triesMax: ProxyLimits.serviceCallTries)
+      timeout: request.timeout, isGRPC: request.isGRPC, triesMax: ProxyLimits.serviceCallTries, isRepeatable: true)
     call = ClusterCall(
       head, body: request.body, requestMessages: request.isGRPC ? 1 : 0, to: cluster, from: source, terms, worker,
       for: self)

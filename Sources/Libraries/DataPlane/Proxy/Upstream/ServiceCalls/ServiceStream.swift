@@ -20,7 +20,7 @@ final class ServiceStream: ClusterCallObserver {
 
   fileprivate func begin(_ request: ServiceCall.Request, to cluster: ClusterIndex, from source: ClusterCall.Source) -> Bool {
     let terms = ClusterCall.Terms(
-      timeout: request.timeout, isGRPC: true, triesMax: ProxyLimits.serviceCallTries, isStream: true)
+      timeout: request.timeout, isGRPC: true, triesMax: ProxyLimits.serviceCallTries, isRepeatable: true, isStream: true)
     call = ClusterCall(
       request.head, body: request.body, requestMessages: 1, to: cluster, from: source, terms, worker, for: self)
     call?.begin()
