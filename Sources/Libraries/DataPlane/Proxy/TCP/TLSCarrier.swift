@@ -11,6 +11,7 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
     var source: Int?
     /// The service that is called, an index into the snapshot's.
     var service: Int?
+    var timeout: ConnectTimeout
   }
 
   private let near: SocketEnd

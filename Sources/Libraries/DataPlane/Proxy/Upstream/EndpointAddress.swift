@@ -56,7 +56,9 @@ struct EndpointAddress {
     } else if !endpoint.isLocal, let mesh = endpoint.mesh, case .origination(let serverName, let tls) = key.security {
       host = mesh.address
       port = mesh.port
-      let way = TLSCarrier.Way(endpoint: endpoint, source: source, service: cluster.service)
+      let timeout = ConnectTimeout(
+        written: cluster.connectionPool.connectTimeout, isMesh: true, to: endpoint, among: cluster.endpoints)
+      let way = TLSCarrier.Way(endpoint: endpoint, source: source, service: cluster.service, timeout: timeout)
       security = .carried(way, serverName: serverName, tls: tls)
     } else if let gateway = endpoint.place.gateway, cluster.tls.isIstioMutual {
       (host, port) = (endpoint.address, endpoint.port)

@@ -74,10 +74,9 @@ extension UpstreamConnector {
     let carrier = TLSCarrier(far, worker)
     let tunnel = UpstreamTunnel(head, to: address, for: carrier)
     let key = UpstreamKey(source: state.sourceNumbers[source], endpoint: way.endpoint.key, security: .mesh)
-    let limit = ConnectTimeout(written: state.snapshot.settings.connectTimeout, isMesh: true, to: way.endpoint, among: [])
     try carrier.open(by: tunnel)
     do throws(ProxyError.ConnectFailure) {
-      try begin(tunnel, key, to: address, .mesh(route, source: source), within: limit, state)
+      try begin(tunnel, key, to: address, .mesh(route, source: source), within: way.timeout, state)
     } catch {
       carrier.close()
       throw error
