@@ -28,10 +28,10 @@ static inline int cares_open(ares_channel *channel, const struct ares_options *g
   // ARES_OPT_QUERY_CACHE, with a life of zero. The resolver has its own cache, and asks only when it wants a new answer.
   if (version >= 0x011700) mask |= 1 << 21;
   // Since 1.32, a server that is usually quick gets 250 ms, whatever the option says. Each try doubles that, so a slow name needs more tries.
-  if (version >= 0x012000) {
-    padded.options.timeout = 250;
-    padded.options.tries = 5;
-  }
+  bool adapts = version >= 0x012000;
+  padded.options.timeout = adapts ? 250 : 1000;
+  padded.options.tries = adapts ? 5 : 2;
+  mask |= ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES;
   return ares_init_options(channel, &padded.options, mask);
 }
 

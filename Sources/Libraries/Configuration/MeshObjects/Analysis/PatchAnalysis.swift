@@ -161,8 +161,7 @@ extension EnvoyFilter.Patch {
   /// Where the route that it inserts leads.
   var routedCluster: (host: String, port: Int, subset: String)? {
     guard case .forward(let cluster, _, _)? = effects[InsertedRoute.self]?.action else { return nil }
-    let parts = cluster.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
-    return parts.count == 4 ? (parts[3].lowercased(), Int(parts[1]) ?? 0, parts[2]) : nil
+    return ClusterName(cluster).map { ($0.host.lowercased(), Int($0.port) ?? 0, $0.subset) }
   }
 
   /// The names by which other patches depend on this one.

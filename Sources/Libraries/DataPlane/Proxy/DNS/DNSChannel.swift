@@ -14,9 +14,6 @@ final class DNSChannel: EventHandler {
   var isIdle: Bool { pending == 0 }
   private var isTicking = false
 
-  /// Servers are asked anew after this time, the next one after that; so a lookup ends within some seconds.
-  private static let tryMilliseconds: Int32 = 1_000
-  private static let tries: Int32 = 2
   /// How often c-ares looks at its clock while lookups are under way.
   private static let tick: Duration = .milliseconds(50)
 
@@ -26,14 +23,12 @@ final class DNSChannel: EventHandler {
       throw SystemError("start the resolver", code: ENOMEM)
     }
     var options = ares_options()
-    options.timeout = Self.tryMilliseconds
-    options.tries = Self.tries
     options.sock_state_cb_data = Unmanaged.passUnretained(self).toOpaque()
     options.sock_state_cb = { data, descriptor, readable, writable in
       guard let data else { return }
       Unmanaged<DNSChannel>.fromOpaque(data).takeUnretainedValue().watch(descriptor, readable != 0 || writable != 0)
     }
-    var mask = ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB
+    var mask = ARES_OPT_SOCK_STATE_CB
     var path: UnsafeMutablePointer<CChar>?
     defer { free(path) }
     if case .file(let file, let port) = source {

@@ -118,9 +118,8 @@ private enum AppendAction: String, CaseIterable {
 extension CalledService {
   /// By Istio's name of its cluster: `outbound|8081||ratelimit.default.svc.cluster.local`.
   init?(cluster: String) {
-    let parts = cluster.split(separator: "|", omittingEmptySubsequences: false)
-    guard parts.count == 4, parts[0] == "outbound", let port = UInt16(parts[1]) else { return nil }
-    self.init(named: parts[3], port: port)
+    guard cluster.hasPrefix("outbound|"), let name = ClusterName(cluster), let port = UInt16(name.port) else { return nil }
+    self.init(named: name.host[...], port: port)
   }
 
   /// By a URL, or a host with its port.

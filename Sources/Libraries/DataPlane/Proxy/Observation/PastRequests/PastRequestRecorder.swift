@@ -85,6 +85,7 @@ struct PastRequestRecorder {
   private var serviceName: String {
     if let inbound = exchange.peers.inbound { return inbound.service.map(snapshot.name(ofService:)) ?? "" }
     if let service = exchange.calledService { return snapshot.name(ofService: service) }
+    if case .noCluster = exchange.routing.plan.outcome { return "" }
     guard exchange.routing.cluster == nil, exchange.routing.plan.outcome != .blackHole else { return "" }
     let host = exchange.head.headers.text(exchange.head.host)
     return snapshot.firstService { $0.host == host }.map(snapshot.name(ofService:)) ?? ""
