@@ -49,6 +49,7 @@ IMPORT(define_metric)(int, TEXT, int *);
 IMPORT(increment_metric)(int, long long);
 IMPORT(record_metric)(int, long long);
 IMPORT(set_tick_period_milliseconds)(int);
+IMPORT(get_current_time_nanoseconds)(long long *);
 IMPORT(get_shared_data)(TEXT, RESULT, int *);
 IMPORT(set_shared_data)(TEXT, TEXT, int);
 IMPORT(register_shared_queue)(TEXT, int *);
@@ -104,8 +105,17 @@ int EXPORT(proxy_on_configure)(int root, int size) {
 // Some ten instructions a round.
 static void work(int rounds) { for (volatile int i = 0; i < rounds; i++) {} }
 
+// Takes about this many of the host's slices of 5 ms, on a machine of any speed and however long it is paused between them.
+static void work_for_slices(int count) {
+  while (count--) {
+    long long began, now;
+    get_current_time_nanoseconds(&began);
+    do get_current_time_nanoseconds(&now); while (now - began < 5000000);
+  }
+}
+
 void EXPORT(proxy_on_tick)(int root) {
-  if (equals(name, "restless")) work(20000000);
+  if (equals(name, "restless")) work_for_slices(8);
   else enqueue_shared_queue(queue, S("tick"));
 }
 
@@ -217,7 +227,7 @@ static int recurse(int depth) { return recurse(depth + 1) * used + recurse(depth
 
 static void misbehave(text fault) {
   if (equals(fault, "loop")) for (volatile int i = 0;; i++) {}
-  if (equals(fault, "work")) work(10000000);
+  if (equals(fault, "work")) work_for_slices(6);
   if (equals(fault, "early")) {
     continue_stream(0);
     work(30000000);
