@@ -207,11 +207,8 @@ extension Exchange: UpstreamObserver {
       info.flags.insert(isReset ? .upstreamRemoteReset : .upstreamConnectionTermination)
       info.details =
         "upstream_reset_after_response_started{\(isReset ? "remote_reset" : "connection_termination")}"
-      finish()
-      client?.abort()
-    case .tunnel:
-      finish()
-      client?.abort()
+      cutResponse()
+    case .tunnel: cutResponse()
     case .idle, .deciding: break
     }
   }
@@ -389,7 +386,11 @@ extension Exchange: UpstreamObserver {
 
   func timedOut(_ error: ProxyError) {
     let wasAnswered = phase == .responding
-    guard makeWayForReply() else { return responseTimedOut() }
+    guard makeWayForReply() else {
+      info.flags.insert(.upstreamRequestTimeout)
+      info.details = "response_timeout"
+      return cutResponse()
+    }
     dropUpstream()
     if !wasAnswered { settleAttempt(status: 0) }
     var answer = LocalReply(error)
@@ -397,9 +398,7 @@ extension Exchange: UpstreamObserver {
     reply(ProxyReply(answer))
   }
 
-  private func responseTimedOut() {
-    info.flags.insert(.upstreamRequestTimeout)
-    info.details = "response_timeout"
+  private func cutResponse() {
     dropUpstream()
     finish()
     client?.abort()
@@ -410,18 +409,15 @@ extension Exchange: UpstreamObserver {
     // A caller that leaves in the middle of its upload, all of which the server has taken, has not waited for it.
     let isUploading = phase == .sending && !body.hasEnded && !isGRPC && attempt.upstream?.pendingOutput == 0
     if phase == .connecting || phase == .sending, !isUploading { countForRelease(status: 0) }
-    if !makeWayForReply() {
+    guard makeWayForReply() else {
       info.flags.insert(.streamIdleTimeout)
-      dropUpstream()
-      finish()
-      client?.abort()
-    } else {
-      dropUpstream()
-      var answer = ProxyReply(.streamIdle, closes: true)
-      // As in Envoy, a client that has sent everything is not to blame. The node's own limit has always answered 408.
-      if manager.isPatched, body.hasEnded { answer.answer.status = 504 }
-      reply(answer)
+      return cutResponse()
     }
+    dropUpstream()
+    var answer = ProxyReply(.streamIdle, closes: true)
+    // As in Envoy, a client that has sent everything is not to blame. The node's own limit has always answered 408.
+    if manager.isPatched, body.hasEnded { answer.answer.status = 504 }
+    reply(answer)
   }
 
   /// The client went away: what works for it stops, and its place is free.

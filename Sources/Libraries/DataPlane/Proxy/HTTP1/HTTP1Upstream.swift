@@ -37,8 +37,6 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   /// The client has ended its side of a tunnel: so does this side, once all is out.
   private var mustShutDown = false
 
-  /// It carried a request before this one.
-  private var isReused = false
   /// A byte of this request was handed to the kernel, and the server may have read it.
   private var hasSent = false
   /// A byte of a response came.
@@ -90,8 +88,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     self.observer = observer
     method = request.method
     isChunked = request.framing == .chunked
-    isReused = requestsCarried > 0
-    idledFor = isReused ? worker.loop.now - idleSince : .zero
+    idledFor = requestsCarried > 0 ? worker.loop.now - idleSince : .zero
     requestsCarried += 1
     hasSent = false
     hasReceived = false
@@ -176,15 +173,10 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   /// Whether the peer closed or spoke while the connection lay idle, as far as the kernel knows now.
   @inline(never) func isStale() -> Bool {
     var byte: UInt8 = 0
-    if stream.isTLS { return isStaleTLS() }
+    // TLS records may wait that carry no data (session tickets): the session has to look.
+    if stream.isTLS { return withUnsafeMutableBytes(of: &byte) { stream.read(into: $0) } != .wouldBlock }
     let count = recv(stream.descriptor, &byte, 1, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
     return count >= 0 || (errno != EAGAIN && errno != EINTR)
-  }
-
-  /// TLS records may wait that carry no data (session tickets): the session has to look.
-  private func isStaleTLS() -> Bool {
-    var byte: UInt8 = 0
-    return withUnsafeMutableBytes(of: &byte) { stream.read(into: $0) } != .wouldBlock
   }
 
   // MARK: Events
@@ -227,12 +219,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   private func finishConnect() {
     if let failure = stream.finishConnect(sending: preface) { return fail(.connect(failure)) }
-    if stream.isHandshaking {
-      phase = .handshake
-      continueHandshake()
-    } else {
-      connected()
-    }
+    phase = .handshake
+    continueHandshake()
   }
 
   private func continueHandshake() {
@@ -417,7 +405,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     let observer = observer
     self.observer = nil
     let isBusy = phase == .busy || phase == .tunnel
-    let isStale = isBusy && isReused && !hasReceived
+    let isStale = isBusy && requestsCarried > 1 && !hasReceived
     if isStale { worker.upstreams.learnClose(key, after: idledFor) }
     close()
     observer?.upstreamFailed(UpstreamFailure(reason, isSent: isBusy && hasSent, isStale: isStale))

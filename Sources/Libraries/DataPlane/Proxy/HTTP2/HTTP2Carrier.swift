@@ -122,8 +122,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
         backlog.wrote(output.pending)
         if output.isEmpty { break }
       }
-      let result = output.flush(to: stream)
-      switch result {
+      switch output.flush(to: stream) {
       case .bytes: continue
       case .wouldBlock: return
       case .endOfStream, .failed:
