@@ -1,9 +1,4 @@
-/// Why bytes are not a JSON document, and where.
-struct JSONError: Error, Hashable, CustomStringConvertible {
-  var problem: String
-  var offset: Int
-  var description: String { "\(problem) at byte \(offset)" }
-}
+import Primitives
 
 /// A JSON document (RFC 8259) that keeps the order of its members and the spelling of its numbers.
 enum JSON: Hashable, Sendable {
@@ -120,164 +115,47 @@ extension JSON {
 extension JSON {
   /// The one value these bytes hold; blanks around it are allowed, anything else is an error.
   init(parsing bytes: [UInt8]) throws(JSONError) {
-    var parser = JSONParser(bytes: bytes)
-    self = try parser.document()
-  }
-}
-
-private struct JSONParser {
-  let bytes: [UInt8]
-  var index = 0
-
-  mutating func document() throws(JSONError) -> JSON {
-    let value = try value(depth: 0)
-    skipBlanks()
-    guard index == bytes.count else { throw error("text after the value") }
-    return value
+    guard let text = String(validating: bytes, as: UTF8.self) else { throw JSONReader([], depthMax: 0).problem("not UTF-8") }
+    let hasEscapes = bytes.contains(UInt8(ascii: "\\"))
+    var reader = JSONReader(hasEscapes ? Self.withoutHalfPairs(text) : bytes, depthMax: Limits.jsonDepth)
+    self = try Self.value(from: &reader) ?? .null
+    if reader.beginAnother() { throw reader.problem("text after the value") }
   }
 
-  private func error(_ problem: String) -> JSONError { JSONError(problem: problem, offset: index) }
-  private var next: UInt8? { index < bytes.count ? bytes[index] : nil }
-
-  private mutating func skipBlanks() {
-    while let byte = next, byte == 0x20 || byte == 0x09 || byte == 0x0A || byte == 0x0D { index += 1 }
+  /// Istio's services accept half of a surrogate pair, which `JSONReader` refuses, so it becomes U+FFFD first.
+  private static func withoutHalfPairs(_ text: String) -> [UInt8] {
+    let escape = #/\\u(?i:d[89ab]..\\ud[c-f]..|(d[89a-f][0-9a-f]{2}))|\\./#.matchingSemantics(.unicodeScalar)
+    return Array(text.replacing(escape) { $0.1 == nil ? $0.0 : "\\ufffd" }.utf8)
   }
 
-  private mutating func take(_ byte: UInt8) -> Bool {
-    guard next == byte else { return false }
-    index += 1
-    return true
-  }
-
-  private mutating func value(depth: Int) throws(JSONError) -> JSON {
-    skipBlanks()
-    guard depth <= Limits.jsonDepth else { throw error("more than \(Limits.jsonDepth) levels") }
-    switch next {
-    case UInt8(ascii: "{"): return try object(depth: depth)
-    case UInt8(ascii: "["): return try array(depth: depth)
-    case UInt8(ascii: "\""): return .string(try string())
-    case UInt8(ascii: "t"): return try word("true", .bool(true))
-    case UInt8(ascii: "f"): return try word("false", .bool(false))
-    case UInt8(ascii: "n"): return try word("null", .null)
-    default: return .number(try number())
-    }
-  }
-
-  private mutating func word(_ word: StaticString, _ value: JSON) throws(JSONError) -> JSON {
-    let text = Array(word.description.utf8)
-    guard bytes[index...].starts(with: text) else { throw error("not a value") }
-    index += text.count
-    return value
-  }
-
-  private mutating func array(depth: Int) throws(JSONError) -> JSON {
-    index += 1
-    var elements: [JSON] = []
-    skipBlanks()
-    if take(UInt8(ascii: "]")) { return .array(elements) }
-    while true {
-      elements.append(try value(depth: depth + 1))
-      skipBlanks()
-      if take(UInt8(ascii: "]")) { return .array(elements) }
-      guard take(UInt8(ascii: ",")) else { throw error("expected ',' or ']'") }
+  /// Returns nil at the end of an array.
+  private static func value(from reader: inout JSONReader) throws(JSONError) -> JSON? {
+    switch try reader.next() {
+    case .null: return .null
+    case .bool(let flag): return .bool(flag)
+    case .number(let digits): return .number(digits)
+    case .string(let text): return .string(text)
+    case .beginObject: return .object(try members(from: &reader))
+    case .beginArray:
+      var elements: [JSON] = []
+      while let element = try value(from: &reader) { elements.append(element) }
+      return .array(elements)
+    case .name, .end, nil: return nil
     }
   }
 
   /// A name given twice keeps its first place and its last value, as in JavaScript, Python and Ruby.
-  private mutating func object(depth: Int) throws(JSONError) -> JSON {
-    index += 1
-    var members: [JSON.Member] = []
+  private static func members(from reader: inout JSONReader) throws(JSONError) -> [Member] {
+    var members: [Member] = []
     var places: [[UInt8]: Int] = [:]
-    skipBlanks()
-    if take(UInt8(ascii: "}")) { return .object(members) }
-    while true {
-      skipBlanks()
-      let name = try string()
-      skipBlanks()
-      guard take(UInt8(ascii: ":")) else { throw error("expected ':'") }
-      let value = try value(depth: depth + 1)
+    while case .name(let name) = try reader.next(), let value = try value(from: &reader) {
       if let place = places[Array(name.utf8)] {
         members[place].value = value
       } else {
         places[Array(name.utf8)] = members.count
-        members.append(JSON.Member(name: name, value: value))
-      }
-      skipBlanks()
-      if take(UInt8(ascii: "}")) { return .object(members) }
-      guard take(UInt8(ascii: ",")) else { throw error("expected ',' or '}'") }
-    }
-  }
-
-  private mutating func number() throws(JSONError) -> String {
-    let start = index
-    _ = take(UInt8(ascii: "-"))
-    if !take(UInt8(ascii: "0")) { try digits() }
-    if take(UInt8(ascii: ".")) { try digits() }
-    if take(UInt8(ascii: "e")) || take(UInt8(ascii: "E")) {
-      if !take(UInt8(ascii: "+")) { _ = take(UInt8(ascii: "-")) }
-      try digits()
-    }
-    return String(decoding: bytes[start..<index], as: UTF8.self)
-  }
-
-  private mutating func digits() throws(JSONError) {
-    let start = index
-    while let byte = next, byte >= 0x30, byte <= 0x39 { index += 1 }
-    guard index > start else { throw error("not a value") }
-  }
-
-  private mutating func string() throws(JSONError) -> String {
-    guard take(UInt8(ascii: "\"")) else { throw error("expected '\"'") }
-    var text: [UInt8] = []
-    while let byte = next {
-      index += 1
-      switch byte {
-      case UInt8(ascii: "\""):
-        guard let string = String(validating: text, as: UTF8.self) else { throw error("not UTF-8") }
-        return string
-      case UInt8(ascii: "\\"): try escape(into: &text)
-      case 0..<0x20: throw error("control character in a string")
-      default: text.append(byte)
+        members.append(Member(name: name, value: value))
       }
     }
-    throw error("the string does not end")
-  }
-
-  private mutating func escape(into text: inout [UInt8]) throws(JSONError) {
-    guard let byte = next else { throw error("the string does not end") }
-    index += 1
-    switch byte {
-    case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(byte)
-    case UInt8(ascii: "b"): text.append(0x08)
-    case UInt8(ascii: "f"): text.append(0x0C)
-    case UInt8(ascii: "n"): text.append(0x0A)
-    case UInt8(ascii: "r"): text.append(0x0D)
-    case UInt8(ascii: "t"): text.append(0x09)
-    case UInt8(ascii: "u"): text.append(contentsOf: String(try unicodeEscape()).utf8)
-    default: throw error("unknown escape")
-    }
-  }
-
-  /// The scalar of `\uXXXX`, or of a surrogate pair; half a pair becomes U+FFFD.
-  private mutating func unicodeEscape() throws(JSONError) -> Unicode.Scalar {
-    let high = try fourHexDigits()
-    guard UTF16.isLeadSurrogate(high) else { return Unicode.Scalar(high) ?? "\u{FFFD}" }
-    guard bytes[index...].starts(with: [UInt8(ascii: "\\"), UInt8(ascii: "u")]) else { return "\u{FFFD}" }
-    index += 2
-    let low = try fourHexDigits()
-    guard UTF16.isTrailSurrogate(low) else { return "\u{FFFD}" }
-    return Unicode.Scalar(0x10000 + (UInt32(high & 0x3FF) << 10) + UInt32(low & 0x3FF)) ?? "\u{FFFD}"
-  }
-
-  private mutating func fourHexDigits() throws(JSONError) -> UInt16 {
-    var value: UInt16 = 0
-    for _ in 0..<4 {
-      guard let byte = next, let digit = Character(Unicode.Scalar(byte)).hexDigitValue else {
-        throw error("expected four hexadecimal digits")
-      }
-      value = value << 4 | UInt16(digit)
-      index += 1
-    }
-    return value
+    return members
   }
 }

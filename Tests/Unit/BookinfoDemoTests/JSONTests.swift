@@ -1,3 +1,4 @@
+import Primitives
 import Testing
 
 @testable import BookinfoDemo
@@ -7,7 +8,7 @@ import Testing
     (#"{"b":1,"a":[true,null,-2.50e3],"c":{}}"#, #"{"b":1,"a":[true,null,-2.50e3],"c":{}}"#),
     (" [ 1 , \"x\" ] \n", #"[1,"x"]"#), (#""\u00e9\ud83d\ude00\n\/""#, "\"é😀\\n/\""),
     (#"{"a":1,"b":2,"a":3}"#, #"{"a":3,"b":2}"#),
-    (#""\ud800x""#, "\"\u{FFFD}x\""),
+    (#""\ud800x""#, "\"\u{FFFD}x\""), (#""\\ud800\uDC00""#, "\"\\\\ud800\u{FFFD}\""),
   ])
   func `order and spelling survive reading and writing`(text: String, written: String) throws {
     #expect(try JSON(parsing: Array(text.utf8)).text() == written)
