@@ -20,6 +20,13 @@ struct DrawnRoutes {
     "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, data: {mesh: \"{\(settings)}\"}}\n---\n"
   }
 
+  /// These leave out the namespaces that `hiding` labels.
+  static let selectors = "discoverySelectors: [{matchExpressions: [{key: hidden, operator: DoesNotExist}]}]"
+
+  static func hiding(_ namespace: String) -> String {
+    "{apiVersion: v1, kind: Namespace, metadata: {name: \(namespace), labels: {hidden: 'yes'}}}\n---\n"
+  }
+
   private mutating func one(of texts: [String]) -> String { texts[Int(random.below(UInt64(texts.count)))] }
   private mutating func isRare(_ odds: UInt64) -> Bool { random.below(odds) == 0 }
   private mutating func rarely(_ odds: UInt64, _ texts: String...) -> String { isRare(odds) ? one(of: texts) : "" }
@@ -29,11 +36,15 @@ struct DrawnRoutes {
 
   mutating func mesh() -> String {
     let names = ["Service", "VirtualService", "DestinationRule"].filter { _ in isRare(4) }
-    return Self.mesh(names.map { "default\($0)ExportTo: [\(one(of: ["'.'", "'.', istio-system"]))]" }.joined(separator: ", "))
+    var settings = names.map { "default\($0)ExportTo: [\(one(of: ["'.'", "'.', istio-system"]))]" }
+    if isRare(3) { settings.append(Self.selectors) }
+    return Self.mesh(settings.joined(separator: ", "))
   }
 
+  mutating func teams() -> Set<String> { isRare(4) ? [namespace()] : [] }
+
   mutating func objects() -> String {
-    var text = ""
+    var text = Self.hiding(namespace())
     for namespace in Self.namespaces {
       let annotation = isRare(5) ? ", annotations: {networking.istio.io/exportTo: '\(one(of: [".", "*", "b,.", "c"]))'}" : ""
       let more = rarely(6, ", {port: 81, name: http-b}", ", {port: 53, name: dns, protocol: UDP}")
@@ -44,8 +55,8 @@ struct DrawnRoutes {
       ).replacing("name: s,", with: "name: s\(namespace),")
     }
     text += Self.object("Service", "alias", "a", "type: ExternalName, externalName: s.b.svc.cluster.local, ports: [{port: 80}]")
-    for index in 0..<2 {
-      let port = isRare(5) ? 81 : 80
+    for index in 0..<3 {
+      let port = isRare(3) ? 81 : 80
       text += Self.object(
         "ServiceEntry", "e\(index)", namespace(),
         "hosts: ['\(isRare(6) ? "*" : "e").example'], ports: [{number: \(port), name: http, protocol: HTTP}]\(exportTo())")

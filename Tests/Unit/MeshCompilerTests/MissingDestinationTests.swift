@@ -9,6 +9,10 @@ import Testing
 @Suite struct MissingDestinationTests {
   private static let codes = ["IST0101", "IST0112"]
 
+  private var teams: Set<String> = []
+  /// Objects without an entry have one age, as one `apply` stores them.
+  private var ages: [ObjectKey: UInt64] = [:]
+
   /// The workloads of all tests: clients in each namespace, the nodes' gateway, and one more gateway.
   private static func workloads() throws -> [WorkloadRecord] {
     try DrawnRoutes.namespaces.flatMap { namespace in
@@ -23,36 +27,38 @@ import Testing
     ]
   }
 
-  private static func settings() throws -> ReferenceRules.Settings {
+  private func settings() throws -> ReferenceRules.Settings {
     var settings = ReferenceRules.Settings(registeredHosts: ["run.b.svc.cluster.local"])
     settings.registeredPorts = ["run.b.svc.cluster.local": [80]]
-    let all = try workloads()
+    let all = try Self.workloads()
     settings.gateways = all.filter(\.isGateway).map { .init(namespace: $0.namespace, labels: $0.labels) }
     settings.workloads = Set(all.filter { !$0.isGateway }.map { .init(namespace: $0.namespace, labels: $0.labels) })
+    settings.teams = teams
     return settings
   }
 
-  private static func applied(_ text: String, over state: String = "") throws -> [Finding] {
+  private func applied(_ text: String, over state: String = "") throws -> [Finding] {
     Plan(applying: Fixture.changeSet(text), to: stored(state), settings: try settings()).findings
   }
 
-  private static func analyzed(_ text: String) throws -> [Finding] {
+  private func analyzed(_ text: String) throws -> [Finding] {
     var input = AnalysisInput()
-    input.guardFacts = LiveGuardFacts(try settings(), [])
+    input.guardFacts = LiveGuardFacts(try settings(), created: stored(text).map { ($0.key, $0.created) })
     input.add(ConfigSource(name: "", bytes: Array(DrawnRoutes.object("Service", "run", "b", "ports: [{port: 80}]").utf8)))
     input.add(ConfigSource(name: "test.yaml", bytes: Array(text.utf8)))
     return Analyzer.all.filter { $0.scope == .configuration }.flatMap { $0.findings(in: input) }
   }
 
-  /// All of one age, as one `apply` stores them.
-  private static func stored(_ text: String) -> [StoredObject] {
-    Fixture.changeSet(text).objects.map { StoredObject($0, created: 1) }
+  private func stored(_ text: String) -> [StoredObject] {
+    Fixture.changeSet(text).objects.map { StoredObject($0, created: ages[$0.key] ?? 1) }
   }
 
   /// The rules with a destination, mirror or delegate that leads nowhere, as `Kind namespace/name spec.list[index]`.
-  private static func missing(_ text: String) throws -> Set<String> {
+  private func missing(_ text: String) throws -> Set<String> {
+    var settings = try Fixture.settings()
+    settings.teams = teams
     let (snapshot, findings) = MeshSnapshot.compile(
-      revision: 1, registryVersion: 1, objects: stored(text), workloads: try workloads(), settings: try Fixture.settings())
+      revision: 1, registryVersion: 1, objects: stored(text), workloads: try Self.workloads(), settings: settings)
     var found = Set(findings.filter { $0.path.name == "delegate" }.map { "\($0.object) \($0.path.enclosing)" })
     func add(_ origin: RouteOrigin?, _ clusters: [ClusterIndex?]) {
       guard let origin, clusters.contains(nil) else { return }
@@ -85,7 +91,7 @@ import Testing
     findings.filter { codes.contains($0.code) }.map { "\($0.object) \($0.path)" }
   }
 
-  @Test func `what the compiler finds missing has a finding, in the same words from both commands`() throws {
+  @Test mutating func `what the compiler finds missing has a finding, in the same words from both commands`() throws {
     var kinds: Set<String> = []
     var sound = 0
     for seed in 0..<60 as Range<UInt64> {
@@ -93,10 +99,15 @@ import Testing
       let (mesh, objects) = (drawn.mesh(), drawn.objects())
       let text = mesh + objects
       try #require(!Fixture.changeSet(text).findings.hasErrors, "\(Fixture.changeSet(text).findings)")
-      let (applied, analyzed) = (try Self.applied(text), try Self.analyzed(text))
+      teams = drawn.teams()
+      // The objects are new in half of the cases, and applied again in the others.
+      let state = seed.isMultiple(of: 2) ? "" : objects
+      ages = Dictionary(uniqueKeysWithValues: Fixture.changeSet(state).objects.map { ($0.key, 1 + drawn.random.below(4)) })
+      let applied = try applied(text, over: state)
+      let analyzed = try analyzed(text)
       // The mesh's defaults may also come after the routes.
-      let inSteps = try Self.applied(objects) + Self.applied(mesh, over: objects)
-      for rule in try Self.missing(text).sorted() {
+      let inSteps = try self.applied(objects, over: state) + self.applied(mesh, over: objects)
+      for rule in try missing(text).sorted() {
         let words = rule.filter { !$0.isNumber }.split(separator: " ")
         kinds.insert("\(words[0]) \(words[2])")
         for (command, findings) in [("apply", applied), ("analyze", analyzed), ("apply in two steps", inSteps)] {
@@ -111,7 +122,8 @@ import Testing
           })
       }
       try #require(sentences(applied).symmetricDifference(sentences(analyzed)) == [], "seed \(seed):\n\(text)")
-      #expect(!applied.hasErrors)
+      // A team may not write all of these objects, but may have them from before it was a team.
+      if teams.isEmpty { #expect(!applied.hasErrors) }
       sound += Fixture.changeSet(text).objects.count { object in
         [.virtualService, .httpRoute].contains(object.key.kind)
           && !Self.places(applied).contains { $0.hasPrefix("\(object.key) ") }
@@ -141,9 +153,9 @@ import Testing
 
   @Test func `a host that the mesh's default hides from a gateway is reported in one sentence`() throws {
     let (mesh, objects) = Self.behindGateway(default: "['.']")
-    #expect(try Self.missing(mesh + objects) == ["VirtualService front/site spec.http[0]"])
+    #expect(try missing(mesh + objects) == ["VirtualService front/site spec.http[0]"])
     for findings in [
-      try Self.applied(mesh + objects), try Self.applied(mesh, over: objects), try Self.analyzed(mesh + objects),
+      try applied(mesh + objects), try applied(mesh, over: objects), try analyzed(mesh + objects),
     ] {
       #expect(
         findings.filter { $0.code == "IST0101" }.map(\.reason) == [
@@ -154,7 +166,79 @@ import Testing
 
   @Test func `a host that the gateway sees is in order, although the route's namespace does not see it`() throws {
     let (mesh, objects) = Self.behindGateway(default: "['.', istio-system]")
-    #expect(try Self.missing(mesh + objects).isEmpty)
-    #expect(try Self.places(Self.applied(mesh + objects) + Self.analyzed(mesh + objects)) == [])
+    #expect(try missing(mesh + objects).isEmpty)
+    #expect(try Self.places(applied(mesh + objects) + analyzed(mesh + objects)) == [])
+  }
+
+  @Test mutating func `the older of two ServiceEntries counts, although its name sorts later`() throws {
+    let newer = DrawnRoutes.object(
+      "ServiceEntry", "a-new", "back", "hosts: [api.example], ports: [{number: 81, name: http, protocol: HTTP}]")
+    let routes = [80, 81].map {
+      "{match: [{uri: {exact: /\($0)}}], route: [{destination: {host: api.example, port: {number: \($0)}}}]}"
+    }
+    let text =
+      Self.behindGateway(default: "[]").objects + newer
+      + DrawnRoutes.object(
+        "VirtualService", "ports", "front", "hosts: [ports.example], gateways: [door], http: [\(routes[0]), \(routes[1])]")
+    ages = [ObjectKey(kind: .serviceEntry, namespace: "back", name: "a-new"): 2]
+    #expect(try missing(text) == ["VirtualService front/ports spec.http[1]"])
+    for findings in [try applied(text, over: text), try analyzed(text)] {
+      #expect(Self.places(findings) == ["VirtualService front/ports spec.http[1].route[0].destination.port"])
+    }
+  }
+
+  /// A route of which each part lies in a namespace of its own.
+  private static let scattered =
+    behindGateway(default: "[]").objects
+    + DrawnRoutes.object("Service", "s", "target", "ports: [{port: 80, name: http}]")
+    + DrawnRoutes.object(
+      "Service", "alias", "a", "type: ExternalName, externalName: s.target.svc.cluster.local, ports: [{port: 80}]")
+    + DrawnRoutes.object("VirtualService", "part", "parts", "http: [{route: [{destination: {host: api.example}}]}]")
+    + DrawnRoutes.object(
+      "VirtualService", "all", "routes",
+      """
+      hosts: [all.example], gateways: [front/door], http: [
+        {match: [{uri: {prefix: /a}}], route: [{destination: {host: api.example}}]},
+        {match: [{uri: {prefix: /b}}], route: [{destination: {host: run.b.svc.cluster.local}}]},
+        {match: [{uri: {prefix: /c}}], route: [{destination: {host: alias.a.svc.cluster.local}}]},
+        {delegate: {name: part, namespace: parts}}]
+      """)
+
+  @Test(arguments: ["back", "b", "target", "parts", "front", "routes", "istio-system"])
+  func `selectors or labels that hide a part of a route are named as the cause`(namespace: String) throws {
+    let mesh = DrawnRoutes.mesh(DrawnRoutes.selectors)
+    let label = DrawnRoutes.hiding(namespace)
+    let objects = Self.scattered
+    #expect(try Self.places(applied(mesh + objects) + analyzed(mesh + objects)) == [])
+    for findings in [
+      try applied(mesh, over: objects + label), try applied(label, over: objects + mesh),
+      try applied(objects, over: mesh + label), try analyzed(mesh + label + objects),
+    ] {
+      let finding = try #require(findings.first { $0.object == "VirtualService routes/all" })
+      #expect(finding.reason.contains("namespace \(namespace)"))
+      #expect(finding.hint == DiscoveredNamespaces.remedy)
+    }
+  }
+
+  @Test func `deleting the Namespace whose label is selected warns of the routes into it`() throws {
+    let others = "{key: kubernetes.io/metadata.name, operator: NotIn, values: [back]}"
+    let mesh = DrawnRoutes.mesh("discoverySelectors: [{matchLabels: {hidden: 'yes'}}, {matchExpressions: [\(others)]}]")
+    let state = stored(mesh + DrawnRoutes.hiding("back") + Self.behindGateway(default: "[]").objects)
+    let plan = Plan(deleting: [ObjectKey(kind: .namespace, namespace: "", name: "back")], from: state, settings: try settings())
+    #expect(plan.findings.map(\.reason) == ["api.example is in the namespace back, which discoverySelectors do not select"])
+  }
+
+  @Test func `a label is checked only against the routes that need its namespace`() throws {
+    let state = stored(DrawnRoutes.mesh(DrawnRoutes.selectors) + Self.scattered)
+    let plan = Plan(applying: Fixture.changeSet(DrawnRoutes.hiding("target")), to: state, settings: try settings())
+    #expect(try BrokenRoutes(plan.changes, before: ConfigurationIndex(state), settings()).routes.map(\.name) == ["all"])
+  }
+
+  @Test func `the hosts that selectors hide are listed with their namespaces`() throws {
+    let text = DrawnRoutes.mesh(DrawnRoutes.selectors) + DrawnRoutes.hiding("b") + DrawnRoutes.hiding("back") + Self.scattered
+    #expect(
+      try DiscoveredNamespaces.hiddenHosts(of: stored(text), settings()) == [
+        "api.example": "back", "run.b.svc.cluster.local": "b",
+      ])
   }
 }

@@ -112,7 +112,7 @@ import Testing
     let gaps: [GuardGap] = GuardCoverage(after, settings: Self.settings).all.filter { $0.effect != .remark }
     let applied: [Finding] = Plan(applying: change, to: before, settings: Self.settings).findings
     var input: AnalysisInput = AnalysisInput()
-    input.guardFacts = LiveGuardFacts(Self.settings, after)
+    input.guardFacts = LiveGuardFacts(Self.settings, created: after.map { ($0.key, $0.created) })
     input.add(ConfigSource(name: "live", text: Self.scene + text), namespace: "default")
     let analyzed: [Finding] = Analyzer.all.filter { $0.scope == .everything }.flatMap { $0.findings(in: input) }
     for gap in gaps {

@@ -64,6 +64,15 @@ import Testing
     #expect(mesh.health.lines == [.failing] && mesh.health.services.contains(.failing))
   }
 
+  @Test func `a destination that discoverySelectors hide is neither undefined nor stopped`() {
+    var mesh = Mesh()
+    let host = "web.lab.svc.cluster.local"
+    mesh.facts.missing = [.init(service: host, destination: host, object: "VirtualService default/web", percent: 100)]
+    mesh.facts.absentServices = [host: "lab/web"]
+    mesh.facts.undiscoveredHosts = [host: "lab"]
+    #expect(mesh.health.problems.map(\.remedy) == ["label the namespace lab, or select it in the mesh's discoverySelectors"])
+  }
+
   @Test func `a mesh at work has nothing to say`() {
     var mesh = Mesh()
     mesh.call("productpage", "reviews", 100)

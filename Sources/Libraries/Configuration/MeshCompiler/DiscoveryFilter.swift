@@ -47,7 +47,7 @@ struct DiscoveryFilter: Sendable {
         path: .root / "metadata" / "labels",
         reason:
           "discoverySelectors do not select it: its objects (\(count.objects)) and workloads (\(count.workloads)) are not seen",
-        hint: "label the namespace, or select it in the mesh's discoverySelectors")
+        hint: DiscoveredNamespaces.remedy)
     }
   }
 }

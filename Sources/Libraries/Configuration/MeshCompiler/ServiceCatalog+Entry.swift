@@ -84,7 +84,13 @@ extension ServiceCatalog {
   }
 }
 
-extension ServiceCatalog.Entry {
+extension ServiceCatalog.Entry: ServiceDefinition {
+  var origin: Service.Origin { service.origin }
+  var namespace: String { service.namespace }
+  var name: String { definition?.name ?? "" }
+  var resolution: ServiceEntry.Resolution? { if case .entry(let entry) = source { entry.resolution } else { nil } }
+  var workloadSelector: [String: String]? { if case .entry(let entry) = source { entry.workloadSelector } else { nil } }
+
   /// Labels of the workloads behind it; empty when it selects none by label.
   var selector: [String: String] {
     switch source {

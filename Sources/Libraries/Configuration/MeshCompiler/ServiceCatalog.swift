@@ -108,15 +108,12 @@ struct ServiceCatalog {
 
   /// The services of a host whatever they are exported to, but without the ServiceEntries of teams other than `namespace`.
   func services(named host: String, for namespace: String? = nil) -> [Int] {
-    (byHost[host] ?? []).filter { index in
-      let service = entries[index].service
-      return service.origin != .serviceEntry || service.namespace == namespace || !teams.contains(service.namespace)
-    }
+    (byHost[host] ?? []).filter { entries[$0].takesCalls(from: namespace, teams: teams) }
   }
 
   /// Other names for the service of a host that a client in `namespace` may use.
   func aliases(ofHost host: String, seenFrom namespace: String, depth: Int = 0) -> [Service] {
-    guard depth < Visibility.aliasDepthMax, let found = aliases[host] else { return [] }
+    guard depth < ServiceChoice.aliasDepthMax, let found = aliases[host] else { return [] }
     return found.filter { isVisible($0, from: namespace) }.flatMap { index in
       let alias = entries[index].service
       return [alias] + aliases(ofHost: alias.host, seenFrom: namespace, depth: depth + 1)
@@ -137,21 +134,11 @@ struct ServiceCatalog {
     return sorted(found)
   }
 
-  /// The service that a client in `namespace` means by `host`: its own namespace's, then by origin and age.
+  /// The service that a client in `namespace` means by `host`.
   func index(ofHost host: String, seenFrom namespace: String) -> Int? {
-    func precedence(_ index: Int) -> (Int, Int, UInt64, String) {
-      let entry = entries[index]
-      return Visibility.precedence(
-        of: entry.service.origin, in: entry.service.namespace, created: entry.created, for: namespace)
-    }
-    var host = host
-    for _ in 0..<Visibility.aliasDepthMax {
-      guard let candidates = byHost[host] else { return nil }
-      let found = candidates.lazy.filter { isVisible($0, from: namespace) }.min { precedence($0) < precedence($1) }
-      guard let found, isAlias(found), case .alias(let target) = entries[found].source else { return found }
-      host = target
-    }
-    return nil
+    ServiceChoice.target(
+      of: host, seenFrom: namespace, teams: teams, services: { byHost[$0] ?? [] }, definition: { entries[$0] }
+    ).service
   }
 
   /// One service for each host that a client in `namespace` sees, in the order of hosts.

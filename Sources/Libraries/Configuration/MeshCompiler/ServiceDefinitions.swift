@@ -24,11 +24,11 @@ struct ServiceDefinitions {
   /// Entries that other objects put endpoints behind, and what they are without.
   private var extended: [ServiceID: (bare: Entry, entry: Entry)] = [:]
   /// Definitions that have no effect.
-  private var ignored: [ServiceID: [(entry: Entry, finding: Finding)]] = [:]
+  private var ignored: [ServiceID: [Finding]] = [:]
   /// Services that may be other than the catalog has them.
   private var stale: Set<ServiceID> = []
 
-  var findings: [Finding] { ignored.values.joined().sorted { Entry.precedes($0.entry, $1.entry) }.map(\.finding) }
+  var findings: [Finding] { ignored.sorted { $0.key < $1.key }.flatMap(\.value) }
 
   var hasChanges: Bool { !stale.isEmpty }
 
@@ -107,38 +107,17 @@ struct ServiceDefinitions {
     let known = joined.removeValue(forKey: id)
     ignored[id] = nil
     if all.count < 2 { return all.first }
-    let (parts, others) = Self.parts(of: all.sorted(by: Entry.precedes))
-    let found = others.compactMap { other in other.isIgnored(for: parts[0]).map { (entry: other, finding: $0) } }
+    let (parts, others) = ServiceChoice.merge(all)
+    let found = others.compactMap { $0.isIgnored(for: parts[0]) }
     if !found.isEmpty { ignored[id] = found }
     if parts.count == 1 { return parts[0] }
     let entry = if let known, known.parts.elementsEqual(parts, by: ===) { known } else { Entry(joining: parts) }
     joined[id] = entry
     return entry
   }
-
-  /// The definition that counts, with those that add to it, and all that have no effect.
-  private static func parts(of entries: [Entry]) -> (parts: [Entry], others: [Entry]) {
-    let first = entries[0]
-    return (entries.filter { $0 === first || $0.adds(to: first) }, entries.filter { $0 !== first && !$0.adds(to: first) })
-  }
 }
 
 extension ServiceCatalog.Entry {
-  /// Which of several definitions of one host comes first: a total order, the same on every node.
-  fileprivate static func precedes(_ a: ServiceCatalog.Entry, _ b: ServiceCatalog.Entry) -> Bool {
-    let (left, right) = (a.service, b.service)
-    if left.origin != right.origin { return left.origin.rank < right.origin.rank }
-    return (a.created, a.definition?.name ?? "", left.namespace, left.host)
-      < (b.created, b.definition?.name ?? "", right.namespace, right.host)
-  }
-
-  /// ServiceEntries of one host are one service when their endpoints are found in the same way and the same clients see them
-  /// (Istio, `canMergeServices`).
-  fileprivate func adds(to first: ServiceCatalog.Entry) -> Bool {
-    guard case .entry(let own) = source, case .entry(let other) = first.source else { return false }
-    return own.resolution == other.resolution && own.workloadSelector == other.workloadSelector && exportTo == first.exportTo
-  }
-
   fileprivate func isIgnored(for first: ServiceCatalog.Entry) -> Finding? {
     guard let definition, let owner = first.definition else { return nil }
     let isEntry = owner.kind == .serviceEntry

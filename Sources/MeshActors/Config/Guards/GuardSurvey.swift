@@ -34,7 +34,16 @@ public struct GuardSurvey: Sendable {
 
   public var liftObstacles: LiftObstacles { LiftObstacles(objects, settings: settings) }
 
-  public var facts: LiveGuardFacts { LiveGuardFacts(settings, objects) }
+  public var undiscoveredHosts: [String: String] { DiscoveredNamespaces.hiddenHosts(of: objects, settings) }
+
+  public func facts(in control: ControlState) -> LiveGuardFacts {
+    let ages = control.objects.compactMap { key, record in
+      ObjectKind(rawValue: key.kind).map {
+        (ObjectKey(kind: $0, namespace: key.namespace, name: key.name), record.created.number)
+      }
+    }
+    return LiveGuardFacts(settings, created: ages)
+  }
 
   public var pathEvasions: [(key: ObjectKey, evasion: PathEvasion)] {
     PathEvasion.all(in: objects.map(\.object), settings: objects.first { $0.key == MeshConfiguration.key }?.object)

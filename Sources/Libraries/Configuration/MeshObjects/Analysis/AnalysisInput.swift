@@ -20,8 +20,9 @@ public struct AnalysisInput {
   public var isolatesTenants = false
   /// Nil for files alone, and from nodes that do not tell them.
   public var guardFacts: LiveGuardFacts?
-  /// False at `apply`, which resolves the destinations of routes against all objects.
-  var resolvesDestinations: Bool = true
+  /// The services of the whole configuration at `apply`, which analyzes only a few objects and checks their routes itself.
+  var storedDirectory: ServiceDirectory?
+  var directory: ServiceDirectory { storedDirectory ?? ServiceDirectory(self) }
   /// Gateway workloads, where no Pods stand for them.
   var gateways: [ReferenceRules.Settings.Workload] = []
   /// Codes, or `*`, that an object asks not to be told of, by its label (Istio, `galley.istio.io/analyze-suppress`).
@@ -170,6 +171,19 @@ public struct AnalysisInput {
   /// - Parameter name: as `GatewayName.resolve` gives it.
   func gateway(_ kind: AnalyzedKind, named name: String) -> AnalyzedResource? {
     GatewayName.keys(of: name).first.flatMap { find(kind, $0.name, from: $0.namespace) }
+  }
+
+  /// The object with its age, or nil if it does not decode. An object that is not stored yet is the youngest.
+  func stored(_ resource: AnalyzedResource) -> StoredObject? {
+    resource.object.map { StoredObject($0, created: guardFacts?.created[$0.key.description] ?? .max) }
+  }
+
+  var discovered: DiscoveredNamespaces {
+    var report = Report(source: "", document: YAMLNode(.null, at: SourcePosition(line: 1, column: 1)))
+    let written = meshConfig["discoverySelectors"].items + meshConfig["discovery_selectors"].items
+    var namespaces = DiscoveredNamespaces(written.compactMap(\.node).compactMap { Fields.decode($0, at: .root, into: &report) })
+    for namespace in all("Namespace") { _ = namespaces.use(namespace.labels, of: namespace.name) }
+    return namespaces
   }
 
   /// The mesh's `default…ExportTo`.

@@ -1,5 +1,5 @@
 /// One object as an analyzer sees it: of any kind, valid or not.
-struct AnalyzedResource {
+final class AnalyzedResource {
   let kind: String
   let group: String
   /// As written; empty for kinds without one and where nothing is written.
@@ -7,6 +7,12 @@ struct AnalyzedResource {
   let name: String
   let source: String
   let root: DocumentTree
+  /// The decoded form, or nil if the document is invalid. All analyzers share it.
+  private(set) lazy var object: MeshObject? = {
+    var decoder = DocumentDecoder(source: source, defaultNamespace: namespace, isStored: true)
+    guard let node = root.node, case .object(let object) = decoder.decode(node) else { return nil }
+    return object
+  }()
 
   var spec: DocumentTree { root["spec"] }
   var status: DocumentTree { root["status"] }
@@ -29,6 +35,25 @@ struct AnalyzedResource {
     self.name = name
     self.source = source
     self.root = root
+  }
+
+  /// MeshNetworks have no metadata of their own.
+  convenience init?(meshNetworks node: YAMLNode, namespace: String) {
+    func text(_ text: String) -> YAMLNode { YAMLNode(.string(text), at: node.position) }
+    func entry(_ key: String, _ value: YAMLNode) -> YAMLEntry { YAMLEntry(key: key, position: node.position, value: value) }
+    guard case .mapping(let entries) = node.value else { return nil }
+    let metadata = YAMLNode(
+      .mapping([entry("name", text("meshnetworks")), entry("namespace", text(namespace))]), at: node.position)
+    let document =
+      entries + [
+        entry("apiVersion", text("v1")), entry("kind", text("MeshNetworks")), entry("metadata", metadata),
+      ]
+    self.init(YAMLNode(.mapping(document), at: node.position), source: "")
+  }
+
+  var envoyFilter: EnvoyFilter? {
+    var report = Report(source: "", document: YAMLNode(.null, at: SourcePosition(line: 1, column: 1)), isStored: true)
+    return spec.node.flatMap { Fields.decode($0, at: .spec, into: &report) }
   }
 
   private static func isClusterScoped(_ kind: String) -> Bool {

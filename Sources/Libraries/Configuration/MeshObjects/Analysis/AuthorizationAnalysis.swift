@@ -21,7 +21,7 @@ enum AuthorizationAnalysis {
         "extensionProviders of the mesh's configuration has no authorizer '\(name)': what the policy matches is denied")
     }
     guard let mesh = input.all("ConfigMap").first(where: { $0.label == MeshConfiguration.key.description }) else { return }
-    let directory = ServiceDirectory(input)
+    let directory = input.directory
     for (index, provider) in providers.enumerated() {
       for kind in kinds + ["opentelemetry", "zipkin", "envoyOtelAls", "envoyHttpAls", "envoyTcpAls"] {
         guard let service = provider[kind]["service"].text, let name = provider["name"].text else { continue }
@@ -116,13 +116,5 @@ extension GatewayAPI.Placement {
     self.init(gateway, object.key, of: object) { key in
       input.find(.named(key.kind.documentKind), key.name, from: key.namespace)?.object
     }
-  }
-}
-
-extension AnalyzedResource {
-  var object: MeshObject? {
-    var decoder = DocumentDecoder(source: source, defaultNamespace: namespace, isStored: true)
-    guard let node = root.node, case .object(let object) = decoder.decode(node) else { return nil }
-    return object
   }
 }

@@ -39,7 +39,7 @@ enum DestinationAnalysis {
   }
 
   @Sendable private static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    let directory = ServiceDirectory(input)
+    let directory = input.directory
     let workloads = input.pods.map { labels(of: $0, input) }
     for rule in input.all("DestinationRule") {
       let name = rule.spec["host"].text ?? ""
@@ -52,7 +52,7 @@ enum DestinationAnalysis {
       guard let host = directory.candidates(for: name, from: rule.namespace, exportTo: exportTo).first else { continue }
       guard let candidates = Self.workloads(behind: full, own: workloads, input) else { continue }
       for (index, subset) in rule.spec["subsets"].items.enumerated() {
-        let selector = host.selector.merging(subset["labels"].textMap) { $1 }
+        let selector = (host.workloadSelector ?? [:]).merging(subset["labels"].textMap) { $1 }
         if candidates.contains(where: { Labels.match(selector, $0) }) { continue }
         report.add(
           .subsetSelectsNothing, rule, at: (.spec / "subsets")[index],

@@ -1,20 +1,20 @@
 import SnapshotModel
 
-/// What a running mesh knows about its guards besides the objects.
+/// What a running mesh knows besides the objects.
 public struct LiveGuardFacts: Codable, Sendable {
   fileprivate let workloads: [ReferenceRules.Settings.Workload]
   fileprivate let gateways: [ReferenceRules.Settings.Workload]
   fileprivate let hosts: Set<String>
   fileprivate let teams: Set<String>
-  /// Of the guards and routes of which the oldest wins, by `Kind namespace/name`.
-  fileprivate let created: [String: UInt64]
+  /// The ages of the stored objects, by `Kind namespace/name`. Where objects compete, the oldest wins.
+  let created: [String: UInt64]
 
-  public init(_ settings: ReferenceRules.Settings, _ objects: [StoredObject]) {
-    (workloads, gateways) = (Array(settings.workloads ?? []), settings.gateways)
-    (hosts, teams) = (settings.registeredHosts, settings.teams)
-    let kinds: Set<ObjectKind> = [.securityPolicy, .peerAuthentication, .httpRoute, .grpcRoute, .virtualService]
-    let rivals: [StoredObject] = objects.filter { kinds.contains($0.key.kind) }
-    created = Dictionary(rivals.map { ($0.key.description, $0.created) }) { first, _ in first }
+  public init(_ settings: ReferenceRules.Settings, created: [(ObjectKey, UInt64)]) {
+    workloads = Array(settings.workloads ?? [])
+    gateways = settings.gateways
+    hosts = settings.registeredHosts
+    teams = settings.teams
+    self.created = Dictionary(created.map { ($0.description, $1) }, uniquingKeysWith: min)
   }
 }
 
@@ -32,8 +32,8 @@ enum GuardAnalysis {
     var resources: [ObjectKey: AnalyzedResource] = [:]
     // Those without a source stand for registrations.
     for resource in input.configuration where kinds.contains(resource.kind) && !resource.source.isEmpty {
-      guard let object = resource.object else { continue }
-      objects[object.key] = StoredObject(object, created: input.guardFacts?.created[object.key.description] ?? .max)
+      guard let object = input.stored(resource) else { continue }
+      objects[object.key] = object
       resources[object.key] = resource
     }
     // Istio's analyzer has its say about the selectors of AuthorizationPolicies.

@@ -27,7 +27,7 @@ enum PatchAnalysis {
     let all = patches(in: input)
     if all.isEmpty { return }
     let known = KnownParts(all, input)
-    let directory = ServiceDirectory(input)
+    let directory = input.directory
     for written in all {
       for problem in known.problems(of: written) {
         report.add(.referenceNotFound, written.resource, at: written.path, problem)
@@ -145,13 +145,6 @@ private struct KnownParts {
       $0.patch.effects[LuaScripts.self]?.named[script] != nil
     }
     return isKnown ? nil : "the filter \(name) has no script '\(script.prefix(120))' in source_codes: none runs"
-  }
-}
-
-extension AnalyzedResource {
-  var envoyFilter: EnvoyFilter? {
-    var report = Report(source: "", document: YAMLNode(.null, at: SourcePosition(line: 1, column: 1)), isStored: true)
-    return spec.node.flatMap { Fields.decode($0, at: .spec, into: &report) }
   }
 }
 

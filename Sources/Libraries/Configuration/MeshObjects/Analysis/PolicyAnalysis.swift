@@ -288,19 +288,3 @@ extension AnalysisReport {
     add(.referenceNotFound, resource, at: path, "no workload of its namespace has the labels \(GatewayAnalysis.text(selector))")
   }
 }
-
-extension AnalyzedResource {
-  /// MeshNetworks have no metadata of their own.
-  fileprivate init?(meshNetworks node: YAMLNode, namespace: String) {
-    func text(_ text: String) -> YAMLNode { YAMLNode(.string(text), at: node.position) }
-    func entry(_ key: String, _ value: YAMLNode) -> YAMLEntry { YAMLEntry(key: key, position: node.position, value: value) }
-    guard case .mapping(let entries) = node.value else { return nil }
-    let metadata = YAMLNode(
-      .mapping([entry("name", text("meshnetworks")), entry("namespace", text(namespace))]), at: node.position)
-    let document =
-      entries + [
-        entry("apiVersion", text("v1")), entry("kind", text("MeshNetworks")), entry("metadata", metadata),
-      ]
-    self.init(YAMLNode(.mapping(document), at: node.position), source: "")
-  }
-}

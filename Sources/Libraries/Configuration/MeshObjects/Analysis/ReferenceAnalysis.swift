@@ -3,7 +3,7 @@ enum ReferenceAnalysis {
   private static let routeKinds: [ObjectKind] = [.httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute, .ingress]
 
   @Sendable static func hosts(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    guard input.resolvesDestinations else { return }
+    guard input.storedDirectory == nil else { return }
     for (service, problem) in problems(ofVirtualServicesIn: input, resolver(of: input))
     where problem.isEvident && problem.subject != .subset && problem.subject != .gateway {
       report.add(problem, of: service)
@@ -11,7 +11,7 @@ enum ReferenceAnalysis {
   }
 
   @Sendable static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    guard input.resolvesDestinations else { return }
+    guard input.storedDirectory == nil else { return }
     for (service, problem) in problems(ofVirtualServicesIn: input, resolver(of: input))
     where problem.isEvident && problem.subject == .subset {
       report.add(problem, of: service)
@@ -19,12 +19,12 @@ enum ReferenceAnalysis {
   }
 
   @Sendable static func clients(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    guard input.resolvesDestinations else { return }
+    guard input.storedDirectory == nil else { return }
     let resolver = resolver(of: input)
     for (service, problem) in problems(ofVirtualServicesIn: input, resolver) where !problem.isEvident {
       report.add(problem, of: service, as: .warning)
     }
-    let classes = objects(of: ["IngressClass", "ConfigMap"], in: input)
+    let classes = (input.all("IngressClass") + input.all("ConfigMap")).compactMap(\.object)
     for route in routeKinds.flatMap({ input.all($0.documentKind) }) {
       guard let object = route.object, object.foreignClass(among: { key in classes.first { $0.key == key } }) == nil else {
         continue
@@ -42,19 +42,14 @@ enum ReferenceAnalysis {
     }
   }
 
-  private static func objects(of kinds: [String], in input: AnalysisInput) -> [MeshObject] {
-    kinds.flatMap { input.all($0) }.compactMap(\.object)
-  }
-
   /// Only the objects that decide who follows a route are decoded. One that is invalid would be refused, so it decides nothing.
   private static func resolver(of input: AnalysisInput) -> ReferenceResolver {
     let delegation = input.all("VirtualService").filter { service in
       service.spec["hosts"].items.isEmpty || service.spec["http"].items.contains { $0["delegate"].exists }
     }
-    let decoded =
-      (delegation + input.all(.istioGateway) + input.all(.kubernetesGateway)).compactMap(\.object)
-      + objects(of: ["GatewayClass", "ListenerSet", "XListenerSet", "ReferenceGrant", "Sidecar", "ConfigMap"], in: input)
-    let index = ConfigurationIndex(decoded.map { StoredObject($0, created: .max) }, domain: input.domain)
-    return ReferenceResolver(index, GuardAnalysis.settings(of: input), directory: ServiceDirectory(input))
+    let kinds = ["GatewayClass", "ListenerSet", "XListenerSet", "ReferenceGrant", "Sidecar", "ConfigMap"]
+    let resources = delegation + input.all(.istioGateway) + input.all(.kubernetesGateway) + kinds.flatMap { input.all($0) }
+    let index = ConfigurationIndex(resources.compactMap(input.stored), domain: input.domain)
+    return ReferenceResolver(index, GuardAnalysis.settings(of: input), directory: input.directory)
   }
 }

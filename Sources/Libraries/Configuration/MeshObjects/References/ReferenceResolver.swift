@@ -17,9 +17,10 @@ final class ReferenceResolver {
     teams = settings.teams
   }
 
-  /// Of an object of any kind.
+  /// Takes an object of any kind. An object that the mesh does not see has no clients, and so no problems.
   func problems(of object: MeshObject) -> [UnresolvedReference] {
     let key = object.key
+    guard directory.discovered.contains(key) else { return [] }
     switch object.spec {
     case .virtualService: return problems(ofVirtualService: key, DocumentTree(object.tree)["spec"])
     case .ingress(let ingress):
@@ -29,14 +30,21 @@ final class ReferenceResolver {
     default:
       guard let route = GatewayAPI.Topology.route(StoredObject(object, created: 0)) else { return [] }
       let all = clients.clients(of: route)
-      return WrittenDestination.all(of: route, domain: directory.domain).flatMap { destination in
-        let found = problems(of: destination, in: key.namespace, for: all)
-        return found.isEmpty && all.contains(where: \.isGateway) ? missingGrant(for: destination, of: key) : found
+      let ofParents = route.common.parents.enumerated().compactMap { position, parent in
+        parent.host(from: key.namespace, domain: directory.domain).flatMap {
+          directory.undiscovered($0, in: [parent.namespace ?? key.namespace], at: (.spec / "parentRefs")[position] / "name")
+        }
       }
+      return ofParents
+        + WrittenDestination.all(of: route, domain: directory.domain).flatMap { destination in
+          let found = problems(of: destination, in: key.namespace, for: all)
+          return found.isEmpty && all.contains(where: \.isGateway) ? missingGrant(for: destination, of: key) : found
+        }
     }
   }
 
   func problems(ofVirtualService key: ObjectKey, _ spec: DocumentTree) -> [UnresolvedReference] {
+    guard directory.discovered.contains(key) else { return [] }
     let all = clients.clients(ofVirtualService: key, spec)
     let exportTo = spec["exportTo"].texts
     let ofDestinations = WrittenDestination.all(ofVirtualService: spec).flatMap { destination in
@@ -70,7 +78,9 @@ final class ReferenceResolver {
         subject: .delegate, path: (.spec / "http")[position] / "delegate",
         reason: "the delegate \(key.namespace)/\(key.name) is not found, so this route is left out")
       guard case .virtualService(let target)? = index[key]?.object.spec, target.hosts.isEmpty else { return problem }
-      if Visibility.allows(clients.exported(target.exportTo, from: key.namespace), namespace) { return nil }
+      if Visibility.allows(clients.exported(target.exportTo, from: key.namespace), namespace) {
+        return directory.undiscovered("the delegate \(key.name)", in: [key.namespace], as: .delegate, at: problem.path)
+      }
       if !teams.contains(namespace) { problem.hint = "add \(namespace) to the delegate's exportTo" }
       return problem
     }
@@ -106,16 +116,18 @@ final class ReferenceResolver {
     var ofPort: UnresolvedReference?
     var ofSubset: UnresolvedReference?
     for client in judges {
-      let (last, service) = directory.target(of: host, seenFrom: client.namespace)
+      ofHost = ofHost ?? problem(ofGateway: client, destination)
+      let (last, named, service) = directory.target(of: host, seenFrom: client.namespace)
       guard let service else {
         ofHost = ofHost ?? problem(ofHost: last, destination, in: namespace, for: client)
         continue
       }
+      ofHost =
+        ofHost ?? service.aliasTarget.flatMap { directory.undiscovered(host: $0, toldTo: namespace, at: destination.hostPath) }
       ofHost = ofHost ?? problem(ofSidecarFor: service, destination, in: namespace, for: client)
       ofPort = ofPort ?? problem(ofPortAt: service, destination, in: namespace)
       // The Gateway API looks for the port at the name that is written, too.
-      if case .backend = destination.form, last != host, let alias = directory.service(named: host, seenFrom: client.namespace)
-      {
+      if case .backend = destination.form, last != host, let alias = named {
         ofPort = ofPort ?? problem(ofPortAt: alias, destination, in: namespace)
       }
       ofSubset = ofSubset ?? problem(ofSubsetAt: service, destination, in: namespace, for: client)
@@ -131,6 +143,13 @@ final class ReferenceResolver {
     return [ofHost, ofPort, ofSubset].compactMap { $0 }.filter { $0.isEvident || !all.isEmpty }
   }
 
+  /// A gateway serves a route only if the mesh sees both its workload and its Gateway.
+  private func problem(ofGateway client: Client, _ destination: WrittenDestination) -> UnresolvedReference? {
+    guard client.isGateway else { return nil }
+    let namespaces = [client.namespace] + GatewayName.keys(of: client.gateway).map(\.namespace)
+    return directory.undiscovered("the gateway of this route", in: namespaces, at: destination.hostPath)
+  }
+
   private func place(of client: Client, toldTo namespace: String) -> String {
     if client.isGateway { return "the namespace \(client.namespace), where the gateway runs" }
     return client.namespace == namespace || !teams.contains(namespace)
@@ -141,6 +160,7 @@ final class ReferenceResolver {
     ofHost host: String, _ destination: WrittenDestination, in namespace: String, for client: Client
   ) -> UnresolvedReference {
     let path = destination.hostPath
+    if let problem = directory.undiscovered(host: host, toldTo: namespace, at: path) { return problem }
     let exact = directory.services(named: host)
     if exact.contains(where: { Visibility.allows($0.exportTo, client.namespace) }) {
       return UnresolvedReference(
@@ -210,9 +230,11 @@ final class ReferenceResolver {
     guard let subset = destination.subset else { return nil }
     let defined = directory.subsets(of: host)
     if defined.contains(subset) { return nil }
-    return .unknown(
-      subset: subset, of: host, among: directory.mayDescribe(host, to: namespace) ? defined : [],
-      at: destination.path / "subset")
+    let path = destination.path / "subset"
+    guard directory.mayDescribe(host, to: namespace) else { return .unknown(subset: subset, of: host, among: [], at: path) }
+    let owners = directory.namespaces(defining: subset, of: host)
+    return directory.undiscovered("the DestinationRule with the subset '\(subset)'", in: owners, as: .subset, at: path)
+      ?? .unknown(subset: subset, of: host, among: defined, at: path)
   }
 
   private func problem(

@@ -44,7 +44,7 @@ final class RouteClients {
       return clients(hosts: spec["hosts"].texts, gateways: spec["gateways"].texts, exportTo, in: key.namespace)
     }
     return index.users(of: .object(key)).filter { Visibility.allows(exportTo, $0.namespace) }.flatMap { root -> [Client] in
-      guard case .virtualService(let rules)? = index[root]?.object.spec else { return [] }
+      guard directory.discovered.contains(root), case .virtualService(let rules)? = index[root]?.object.spec else { return [] }
       return clients(
         hosts: rules.hosts, gateways: rules.gateways, exported(rules.exportTo, from: root.namespace), in: root.namespace)
     }
@@ -116,9 +116,9 @@ final class RouteClients {
     let owners = hosts.flatMap { directory.services(named: $0).map(\.namespace) }
     let all = ([namespace] + (exportTo.contains("*") ? owners + namespaces : exportTo.sorted())).removingRepeats()
     return all.filter { client in
-      guard Visibility.allows(exportTo, client) else { return false }
+      guard Visibility.allows(exportTo, client), directory.discovered.contains(client) else { return false }
       return hosts.isEmpty
-        || hosts.contains { directory.services(named: $0).isEmpty || directory.service(named: $0, seenFrom: client) != nil }
+        || hosts.contains { directory.services(named: $0).isEmpty || directory.target(of: $0, seenFrom: client).named != nil }
     }.map { Client(namespace: $0, labels: workloads[$0] ?? []) }
   }
 
@@ -141,6 +141,7 @@ final class RouteClients {
 
   /// Oldest first.
   private func sidecars(in namespace: String) -> [Sidecar] {
+    guard directory.discovered.contains(namespace) else { return [] }
     if let known = sidecars[namespace] { return known }
     let stored = index.definitions(of: .scope(.sidecar, namespace)).compactMap { index[$0] }.sorted(by: StoredObject.isOlder)
     let found = stored.compactMap { item -> Sidecar? in

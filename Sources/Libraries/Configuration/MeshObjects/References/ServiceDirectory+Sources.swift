@@ -3,7 +3,7 @@ import SnapshotModel
 extension ServiceDirectory {
   /// Of stored objects and registrations.
   convenience init(_ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
-    let mesh = MeshConfiguration.of(index[MeshConfiguration.key]?.object)
+    let mesh = index.mesh
     let defaults = mesh.map(Visibility.Defaults.init) ?? Visibility.Defaults()
     func objects(_ host: String) -> [StoredObject] { index.definitions(of: .host(host)).compactMap { index[$0] } }
     let source = Source(
@@ -15,21 +15,16 @@ extension ServiceDirectory {
       hosts: { pattern in index.hosts(coveredBy: pattern) + settings.registeredHosts.filter { HostName.covers(pattern, $0) } })
     self.init(
       source, domain: settings.domain, rootNamespace: mesh?.rootNamespace ?? settings.rootNamespace, teams: settings.teams,
-      defaults: defaults)
+      defaults: defaults, discovered: index.discovered)
   }
 
-  /// Of documents, which are read leniently.
+  /// Reads the documents of an analysis as the objects that they are stored as, and leniently if they do not decode.
   convenience init(_ input: AnalysisInput) {
     let defaults = input.exportDefaults
     let settings = GuardAnalysis.settings(of: input)
-    // What holds for a team's object follows from its decoded form.
-    func ofTeam(_ resource: AnalyzedResource) -> StoredObject? {
-      guard settings.teams.contains(resource.namespace), !resource.source.isEmpty else { return nil }
-      return resource.object.map { StoredObject($0, created: .max) }
-    }
     var definitions: [String: [Definition]] = [:]
     for resource in ["Service", "ServiceEntry", "ServiceExport", "ServiceImport"].flatMap({ input.all($0) }) {
-      let stored = ofTeam(resource)
+      let stored = resource.source.isEmpty ? nil : input.stored(resource)
       for lenient in Definition.all(of: resource, domain: input.domain, defaults) {
         let definition = if let stored { Definition(lenient.host, of: stored, settings, defaults) } else { Optional(lenient) }
         if let definition { definitions[lenient.host, default: []].append(definition) }
@@ -38,12 +33,15 @@ extension ServiceDirectory {
     var rules: [String: [Rule]] = [:]
     for resource in input.all("DestinationRule") {
       let host = HostName.resolve(resource.spec["host"].text ?? "", namespace: resource.namespace, domain: input.domain)
-      rules[host, default: []].append(ofTeam(resource).flatMap { Rule($0, settings, defaults) } ?? Rule(resource, defaults))
+      rules[host, default: []].append(
+        input.stored(resource).flatMap { Rule($0, settings, defaults) } ?? Rule(resource, defaults))
     }
     let source = Source(
       definitions: { definitions[$0] ?? [] }, rules: { rules[$0] ?? [] },
       hosts: { pattern in definitions.keys.filter { HostName.covers(pattern, $0) } })
-    self.init(source, domain: input.domain, rootNamespace: input.rootNamespace, teams: settings.teams, defaults: defaults)
+    self.init(
+      source, domain: input.domain, rootNamespace: input.rootNamespace, teams: settings.teams, defaults: defaults,
+      discovered: input.discovered)
   }
 }
 
@@ -59,7 +57,7 @@ extension ServiceDirectory.Definition {
         host: host, namespace: key.namespace, origin: .kubernetesService,
         exportTo: Visibility.of(service, stored.object, reach: reach, defaults),
         ports: service.ports.filter { !$0.isUDP }.map { Int($0.port) },
-        udpPorts: service.ports.filter(\.isUDP).map { Int($0.port) }, externalName: service.externalName?.lowercased())
+        udpPorts: service.ports.filter(\.isUDP).map { Int($0.port) }, aliasTarget: service.externalName?.lowercased())
     case .serviceEntry(let written):
       if reach?.trespasses(host) == true { return nil }
       let entry = reach?.confined(written) ?? written
@@ -67,8 +65,8 @@ extension ServiceDirectory.Definition {
         host: host, namespace: key.namespace, origin: .serviceEntry,
         exportTo: Visibility.resolve(entry.exportTo, own: key.namespace, byDefault: defaults.services),
         ports: entry.ports.filter { $0.protocol != "UDP" }.map { Int($0.number) },
-        udpPorts: entry.ports.filter { $0.protocol == "UDP" }.map { Int($0.number) }, selector: entry.workloadSelector ?? [:],
-        resolution: "\(entry.resolution)")
+        udpPorts: entry.ports.filter { $0.protocol == "UDP" }.map { Int($0.number) }, workloadSelector: entry.workloadSelector,
+        resolution: entry.resolution)
     case .serviceExport:
       self.init(
         host: host, namespace: key.namespace, origin: .serviceImport,
@@ -106,8 +104,8 @@ extension ServiceDirectory.Definition {
     case "ServiceEntry":
       definition.origin = .serviceEntry
       definition.exportTo = exported(spec["exportTo"].texts, defaults.services)
-      definition.selector = spec["workloadSelector"]["labels"].textMap
-      definition.resolution = spec["resolution"].text ?? "NONE"
+      definition.workloadSelector = spec["workloadSelector"].exists ? spec["workloadSelector"]["labels"].textMap : nil
+      definition.resolution = ServiceEntry.Resolution(rawValue: spec["resolution"].text ?? "NONE")
       return spec["hosts"].texts.map { host in
         definition.host = host.lowercased()
         return definition
@@ -118,7 +116,7 @@ extension ServiceDirectory.Definition {
       definition.host = "\(resource.name).\(resource.namespace).svc.\(domain)"
       definition.origin = isRegistered ? .registration : .kubernetesService
       definition.exportTo = exported(Visibility.written(in: resource.annotations), isRegistered ? [] : defaults.services)
-      definition.externalName = spec["type"].text == "ExternalName" ? spec["externalName"].text?.lowercased() : nil
+      definition.aliasTarget = spec["type"].text == "ExternalName" ? spec["externalName"].text?.lowercased() : nil
     case "ServiceExport": definition.ports = nil
     default: break
     }

@@ -2,10 +2,10 @@ import SnapshotModel
 
 /// The hosts, ports and subsets of a configuration as the clients of each namespace see them.
 ///
-/// It goes by the same rules as the compiler, which are in `Visibility`, and reads only the hosts that it is asked for.
+/// It goes by the same rules as the compiler, which are in `ServiceChoice` and `Visibility`, and reads only the hosts that it is asked for.
 final class ServiceDirectory {
   /// What one object or registration says of a host.
-  struct Definition {
+  struct Definition: ServiceDefinition {
     var host: String
     var namespace: String
     var name: String = ""
@@ -15,10 +15,9 @@ final class ServiceDirectory {
     /// Without those for UDP; nil where nobody tells them.
     var ports: [Int]?
     var udpPorts: [Int] = []
-    /// The `workloadSelector` of a ServiceEntry.
-    var selector: [String: String] = [:]
-    var resolution: String = ""
-    var externalName: String?
+    var workloadSelector: [String: String]?
+    var resolution: ServiceEntry.Resolution?
+    var aliasTarget: String?
   }
 
   /// What a DestinationRule says of subsets.
@@ -43,17 +42,22 @@ final class ServiceDirectory {
   let domain: String
   let defaults: Visibility.Defaults
   let rootNamespace: String
+  let discovered: DiscoveredNamespaces
   private let teams: Set<String>
   private let source: Source
   private var services: [String: [Definition]] = [:]
   private var rulesByHost: [String: [[Rule]]] = [:]
 
-  init(_ source: Source, domain: String, rootNamespace: String, teams: Set<String>, defaults: Visibility.Defaults) {
+  init(
+    _ source: Source, domain: String, rootNamespace: String, teams: Set<String>, defaults: Visibility.Defaults,
+    discovered: DiscoveredNamespaces
+  ) {
     self.source = source
     self.domain = domain
     self.rootNamespace = rootNamespace
     self.teams = teams
     self.defaults = defaults
+    self.discovered = discovered
   }
 
   /// A team is told only of its own services.
@@ -66,7 +70,7 @@ final class ServiceDirectory {
   /// The services of just this host or wildcard, one for each namespace that defines it.
   func services(named host: String) -> [Definition] {
     if let known = services[host] { return known }
-    var all = source.definitions(host).map(withOwnService)
+    var all = source.definitions(host).filter { discovered.contains($0.namespace) }.map(withOwnService)
     // Files do not tell which sites there are.
     if all.isEmpty, let whole = ExportedService.wholeHost(of: host) {
       all = services(named: whole).filter { $0.origin == .serviceImport }
@@ -88,41 +92,38 @@ final class ServiceDirectory {
     return result
   }
 
-  /// The first definition counts. ServiceEntries that agree with it add their ports, and so do an export and its import.
+  /// The definition that counts, with the ports of all that add to it.
   private static func joined(_ all: [Definition]) -> Definition {
-    let sorted = all.sorted { ($0.origin.rank, $0.created, $0.name) < ($1.origin.rank, $1.created, $1.name) }
-    var first = sorted[0]
-    for other in sorted.dropFirst()
-    where other.origin == first.origin && other.resolution == first.resolution && other.selector == first.selector
-      && other.exportTo == first.exportTo
-    {
+    let parts = ServiceChoice.merge(all).parts
+    var first = parts[0]
+    for other in parts.dropFirst() {
       if let ports = other.ports { first.ports = ((first.ports ?? []) + ports).removingRepeats() }
       first.udpPorts += other.udpPorts
     }
     return first
   }
 
-  /// The service that a client means by a host, which may be another name for a further one.
-  func service(named host: String, seenFrom client: String) -> Definition? {
-    services(named: host).filter { Visibility.allows($0.exportTo, client) }.min { a, b in
-      Visibility.precedence(of: a.origin, in: a.namespace, created: a.created, for: client)
-        < Visibility.precedence(of: b.origin, in: b.namespace, created: b.created, for: client)
-    }
+  func target(of host: String, seenFrom client: String) -> (host: String, named: Definition?, service: Definition?) {
+    ServiceChoice.target(of: host, seenFrom: client, teams: teams, services: services(named:), definition: { $0 })
   }
 
-  /// Where a client's calls to a host end. Without a service, `host` is the name that the client does not see.
-  func target(of host: String, seenFrom client: String) -> (host: String, service: Definition?) {
-    var host = host
-    for _ in 0..<Visibility.aliasDepthMax {
-      guard let found = service(named: host, seenFrom: client) else { return (host, nil) }
-      guard let next = found.externalName,
-        services(named: next).contains(where: {
-          $0.origin != .serviceEntry || $0.namespace == found.namespace || !teams.contains($0.namespace)
-        })
-      else { return (host, found) }
-      host = next
+  /// Blames the `discoverySelectors` if a host has no service, and belongs to a namespace that they leave out.
+  func undiscovered(host: String, toldTo namespace: String, at path: FieldPath) -> UnresolvedReference? {
+    guard services(named: host).isEmpty, mayDescribe(host, to: namespace) else { return nil }
+    let owners =
+      MeshNames.service(ofHost: host, domain: domain).map { [$0.namespace] } ?? source.definitions(host).map(\.namespace)
+    return undiscovered(host, in: owners, at: path)
+  }
+
+  /// Blames the `discoverySelectors` if they leave out one of the namespaces in which something lies.
+  func undiscovered(
+    _ name: String, in namespaces: [String], as subject: UnresolvedReference.Subject = .hiddenHost, at path: FieldPath
+  ) -> UnresolvedReference? {
+    namespaces.filter { !discovered.contains($0) }.min().map {
+      UnresolvedReference(
+        subject: subject, path: path, reason: "\(name) is in the namespace \($0), which discoverySelectors do not select",
+        hint: DiscoveredNamespaces.remedy)
     }
-    return (host, nil)
   }
 
   /// The services of a host, and those of the wildcards that cover it.
@@ -163,7 +164,7 @@ final class ServiceDirectory {
   private func rules(covering host: String) -> [[Rule]] {
     if let known = rulesByHost[host] { return known }
     let found = ([host] + HostName.wildcards(covering: host).filter { $0 != host }).map { pattern in
-      source.rules(pattern).sorted {
+      source.rules(pattern).filter { discovered.contains($0.namespace) }.sorted {
         ($0.selector == nil ? 1 : 0, $0.created, $0.name) < ($1.selector == nil ? 1 : 0, $1.created, $1.name)
       }
     }.filter { !$0.isEmpty }
@@ -173,6 +174,11 @@ final class ServiceDirectory {
 
   /// Those that any rule defines, sorted.
   func subsets(of host: String) -> [String] { Set(rules(covering: host).joined().flatMap(\.subsets)).sorted() }
+
+  /// The namespaces whose rules define a subset, whether they are discovered or not.
+  func namespaces(defining subset: String, of host: String) -> [String] {
+    ([host] + HostName.wildcards(covering: host)).flatMap(source.rules).filter { $0.subsets.contains(subset) }.map(\.namespace)
+  }
 
   /// The `workloadSelector`s of a namespace's rules for a host.
   func selectors(ofRulesFor host: String, in namespace: String) -> [[String: String]] {

@@ -11,6 +11,7 @@ struct UnresolvedReference {
     case gateway
     case delegate
     case grant
+    case namespace
   }
 
   let subject: Subject
@@ -34,6 +35,14 @@ struct UnresolvedReference {
     UnresolvedReference(
       subject: .hiddenHost, path: path, reason: "\(host) is not exported to \(place)",
       hint: "add that namespace to the service's exportTo, or to the mesh's defaultServiceExportTo if the service has none")
+  }
+
+  /// The object itself lies in a namespace that the mesh does not see.
+  static func ignored(in namespace: String) -> UnresolvedReference {
+    UnresolvedReference(
+      subject: .namespace, code: .notEnforced, path: .root / "metadata",
+      reason: "accepted, not enforced: discoverySelectors do not select namespace \(namespace)",
+      hint: DiscoveredNamespaces.remedy)
   }
 
   static func unknown(gateway: String, at path: FieldPath) -> UnresolvedReference {

@@ -16,7 +16,7 @@ public struct TeamRules {
   private init?(_ namespace: String, _ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
     guard let reach = TeamReach(namespace, among: settings.teams, domain: settings.domain) else { return nil }
     (self.reach, self.index, self.settings) = (reach, index, settings)
-    mesh = MeshConfiguration.of(index[MeshConfiguration.key]?.object)
+    mesh = index.mesh
   }
 
   /// The objects of teams' namespaces that do less there than elsewhere.

@@ -40,7 +40,7 @@ struct ChangeAnalysis {
     }
     var input = AnalysisInput(rootNamespace: settings.rootNamespace, domain: settings.domain)
     input.nodesOpenPorts = true
-    input.resolvesDestinations = false
+    input.storedDirectory = ServiceDirectory(state, settings)
     input.gateways = settings.gateways
     // Where an object defines the service as well, its ports count.
     let registered = hosts.filter { host in

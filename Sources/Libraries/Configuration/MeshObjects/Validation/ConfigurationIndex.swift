@@ -42,6 +42,9 @@ public struct ConfigurationIndex: Sendable {
   package private(set) var securityPolicyCount: Int = 0
   private var definers: [Name: Set<ObjectKey>] = [:]
   private var users: [Name: Set<ObjectKey>] = [:]
+  private var byNamespace: [String: Set<ObjectKey>] = [:]
+  private(set) var discovered: DiscoveredNamespaces = DiscoveredNamespaces()
+  private(set) var mesh: MeshConfiguration?
   private(set) var budget: CompileBudget
 
   public init(_ objects: [StoredObject] = [], domain: String = "cluster.local") {
@@ -58,7 +61,8 @@ public struct ConfigurationIndex: Sendable {
   /// In no order.
   func all(_ kind: ObjectKind) -> [StoredObject] { objects.values.filter { $0.key.kind == kind } }
   package func all(of kinds: Set<ObjectKind>) -> [StoredObject] { objects.values.filter { kinds.contains($0.key.kind) } }
-  func all(in namespace: String) -> [StoredObject] { objects.values.filter { $0.key.namespace == namespace } }
+  func all(in namespace: String) -> [StoredObject] { (byNamespace[namespace] ?? []).compactMap { objects[$0] } }
+  var namespaces: [String] { Array(byNamespace.keys) }
 
   public mutating func put(_ object: StoredObject) {
     link(object)
@@ -79,6 +83,9 @@ public struct ConfigurationIndex: Sendable {
     unlink(object.key)
     objects[object.key] = object
     if object.key.kind == .securityPolicy { securityPolicyCount += 1 }
+    byNamespace[object.key.namespace, default: []].insert(object.key)
+    discovered.use(object.object, at: object.key)
+    if object.key == MeshConfiguration.key { mesh = MeshConfiguration.of(object.object) }
     if object.object.isDependentGuard { dependentGuards.insert(object.key) }
     for name in defined(by: object.object) { definers[name, default: []].insert(object.key) }
     for name in used(by: object.object) { users[name, default: []].insert(object.key) }
@@ -87,6 +94,9 @@ public struct ConfigurationIndex: Sendable {
   private mutating func unlink(_ key: ObjectKey) {
     guard let old = objects.removeValue(forKey: key) else { return }
     if key.kind == .securityPolicy { securityPolicyCount -= 1 }
+    Self.take(key, from: &byNamespace[key.namespace])
+    discovered.use(nil, at: key)
+    if key == MeshConfiguration.key { mesh = nil }
     dependentGuards.remove(key)
     for name in defined(by: old.object) { Self.take(key, from: &definers[name]) }
     for name in used(by: old.object) { Self.take(key, from: &users[name]) }
@@ -170,11 +180,11 @@ public struct ConfigurationIndex: Sendable {
 
   private func defined(by object: MeshObject) -> [Name] {
     let key = object.key
-    func named(_ hosts: [String]) -> [Name] { hosts.flatMap { [.host($0), .domain($0.drop { $0 != "." })] } }
+    let named = object.serviceHosts(domain: domain).flatMap { [Name.host($0), .domain($0.drop { $0 != "." })] }
     switch object.spec {
-    case .service: return named(["\(key.name).\(key.namespace).svc.\(domain)"]) + [.serviceName(key.name)]
-    case .serviceExport: return named([ExportedService.host(key.name, in: key.namespace)]) + [.exports]
-    case .serviceEntry(let entry): return named(entry.hosts.map { $0.lowercased() })
+    case .service: return named + [.serviceName(key.name)]
+    case .serviceExport: return named + [.exports]
+    case .serviceEntry: return named
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
     case .virtualService(let service):
       // Of those for gateways alone any number may have the same host.
@@ -201,6 +211,7 @@ public struct ConfigurationIndex: Sendable {
   private func used(by object: MeshObject) -> [Name] {
     let key = object.key
     switch object.spec {
+    case .service(let service): return service.externalName.map { [.host($0.lowercased())] } ?? []
     case .serviceExport: return [.host(resolve(key.name, key))]
     case .virtualService(let service):
       let connections = service.tls.flatMap(\.route) + service.tcp.flatMap(\.route)
@@ -242,5 +253,17 @@ public struct ConfigurationIndex: Sendable {
       Name.object(ObjectKey(kind: .kubernetesGateway, namespace: parent.namespace ?? key.namespace, name: parent.name))
     }
     return gateways + route.references.compactMap { $0.host(from: key.namespace, domain: domain).map { .host($0) } }
+  }
+}
+
+extension MeshObject {
+  /// The hosts of the services that the object defines.
+  func serviceHosts(domain: String) -> [String] {
+    switch spec {
+    case .service: ["\(key.name).\(key.namespace).svc.\(domain)"]
+    case .serviceExport: [ExportedService.host(key.name, in: key.namespace)]
+    case .serviceEntry(let entry): entry.hosts.map { $0.lowercased() }
+    default: []
+    }
   }
 }

@@ -154,7 +154,7 @@ extension References {
             hint: "add group: ''; until then the route does nothing"))
       case ("", "Service"):
         guard let host = parent.host(from: namespace, domain: settings.domain),
-          resolver.directory.services(covering: host).isEmpty
+          index.discovered.contains(parent.namespace ?? namespace), resolver.directory.services(covering: host).isEmpty
         else { continue }
         found.append(
           missing(

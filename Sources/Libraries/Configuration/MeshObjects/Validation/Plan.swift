@@ -94,10 +94,14 @@ public struct Plan: Sendable {
     let concerned = changes.reduce(into: Set<ObjectKey>()) { $0.formUnion(state.concerned(by: $1.object)) }
     let rest = concerned.subtracting(gone).sorted()
     let before = Set(ReferenceRules.problems(of: rest, in: state, settings))
+    let broken = BrokenRoutes(
+      changes.filter { $0.key.kind == .namespace || $0.key == MeshConfiguration.key }, before: state, settings)
     var gaps: [GuardGap] = []
     findings += state.trying([], without: gone.sorted()) { next -> [Finding] in
       gaps = GuardCoverage.gaps(ofGuardsBeside: keys, in: next, settings)
+      let checked = Set(rest.map(\.description))
       return ReferenceRules.problems(of: rest, in: next, settings).filter { !before.contains($0) }
+        + broken.findings(after: next).filter { !checked.contains($0.object) }
     }
     self.findings = findings + GuardCoverage(state, settings: settings).findings(ofNew: gaps)
   }

@@ -22,7 +22,7 @@ struct TenantRules {
   init(_ index: ConfigurationIndex, settings: ReferenceRules.Settings) {
     (domain, teams) = (settings.domain, settings.teams)
     zones = [".svc.\(domain)"] + (settings.hasImports || index.count(of: .exports) > 0 ? [ExportedService.suffix] : [])
-    let mesh = MeshConfiguration.of(index[MeshConfiguration.key]?.object)
+    let mesh = index.mesh
     rootNamespace = mesh?.rootNamespace ?? settings.rootNamespace
     serviceExports = mesh?.serviceExportTo ?? []
     ruleExports = mesh?.virtualServiceExportTo ?? []

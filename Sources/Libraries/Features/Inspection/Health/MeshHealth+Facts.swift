@@ -114,6 +114,8 @@ extension MeshHealth {
     public var closedGateways: [ClosedGateway] = []
     /// By host, the ids of the services that have no object and whose workloads have all gone.
     public var absentServices: [String: String] = [:]
+    /// The namespaces of the services that `discoverySelectors` leave out, by host.
+    public var undiscoveredHosts: [String: String] = [:]
     /// The ids of the services that leave requests without a response.
     public var unanswering: Set<String> = []
     /// Of the trial that runs, in milliseconds since 1970.

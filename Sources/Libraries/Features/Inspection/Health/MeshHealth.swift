@@ -143,17 +143,22 @@ public struct MeshHealth: Sendable {
 
   private mutating func judgeDestinations() {
     for one in facts.missing {
-      if let id = facts.absentServices[one.destination] {
+      let hidden = facts.undiscoveredHosts[one.destination]
+      if hidden == nil, let id = facts.absentServices[one.destination] {
         sayAbsent(id)
         continue
       }
       let service = graph.index(of: one.service)
       let share = one.percent < 100 ? "\(one.percent) % of its requests" : "its requests"
+      let cause = hidden.map { "whose namespace \($0) the discoverySelectors do not select" } ?? "which is not defined"
       // A host that is no service is not on the map, and is reported only while requests fail for it.
       say(
         .missingDestination, service.map(isCalled) ?? true ? .failing : .atRisk,
-        "\(Self.short(one.service)): \(one.object) sends \(share) to \(one.destination), which is not defined",
-        Self.link("config", "object", one.object), service: service)
+        "\(Self.short(one.service)): \(one.object) sends \(share) to \(one.destination), \(cause)",
+        Self.link("config", "object", one.object), service: service
+      ) {
+        if let hidden { $0.remedy = "label the namespace \(hidden), or select it in the mesh's discoverySelectors" }
+      }
     }
   }
 

@@ -31,7 +31,7 @@ struct AnalysisSource {
       credentialProblems: credentialProblems(),
       reachablePorts: reachable.ports, sharedAccounts: await node.sharedAccounts(), missing: reachable.missing,
       teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames) + closed + logins,
-      guardFacts: guards.facts)
+      guardFacts: guards.facts(in: node.cluster.view.control))
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.

@@ -41,6 +41,7 @@ actor OverviewCache {
   private let features: ServedFeatures
   private let clock: WallClock
   private var guards: (revisions: SIMD3<UInt64>, open: [OpenGuard]) = (.zero, [])
+  private var undiscoveredHosts: [String: String] = [:]
   private var gateways: (of: Known, closed: [ClosedGateway])?
   private var last: (state: State, overview: MeshOverview)?
   private var endpoints: (of: Known, endpoints: ServiceEndpoints)?
@@ -77,7 +78,9 @@ actor OverviewCache {
     let snapshot: MeshSnapshot? = await snapshots.serving?.snapshot
     let revisions = SIMD3(snapshot?.revision ?? 0, snapshot?.registryVersion ?? 0, auxiliary.revision.number)
     if revisions != guards.revisions {
-      guards = (revisions, await snapshots.openGuards(beside: auxiliary, features.guards.gaps))
+      let survey = features.guards
+      undiscoveredHosts = survey.undiscoveredHosts
+      guards = (revisions, await snapshots.openGuards(beside: auxiliary, survey.gaps))
     }
   }
 
@@ -123,6 +126,7 @@ actor OverviewCache {
     facts.absentVoters = view.quorum.missing.filter { view.member($0)?.state != .dead || view.isInMaintenance($0) }.map(
       \.string)
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }
+    facts.undiscoveredHosts = undiscoveredHosts
     facts.openGuards = guards.open.map { ($0.object, $0.reason) }
     facts.refusals = traffic.refusals
     facts.ejected = traffic.ejected

@@ -18,8 +18,6 @@ public enum Visibility {
   }
 
   static let annotation: String = "networking.istio.io/exportTo"
-  /// How far an externalName that stands for another is followed (Istio).
-  package static let aliasDepthMax: Int = 10
 
   /// Namespaces and `*`; `~` becomes the empty set. Where nothing is written the mesh's default holds, and without one everyone.
   package static func resolve(_ written: [String], own: String, byDefault: [String] = []) -> Set<String> {
@@ -27,7 +25,7 @@ public enum Visibility {
     if exportTo.isEmpty { return ["*"] }
     return Set(exportTo.filter { $0 != "~" }.map { $0 == "." ? own : $0 })
   }
-  package static func allows(_ exportTo: Set<String>, _ namespace: String) -> Bool {
+  public static func allows(_ exportTo: Set<String>, _ namespace: String) -> Bool {
     exportTo.contains("*") || exportTo.contains(namespace)
   }
 
@@ -51,13 +49,6 @@ public enum Visibility {
   /// Whether a gateway workload takes a VirtualService that names its Gateway.
   package static func binds(_ exportTo: Set<String>, gatewayIn gateway: String, workloadIn workload: String) -> Bool {
     allows(exportTo, workload) || allows(exportTo, gateway)
-  }
-
-  /// Of the services of one host that a client sees, the one with the least value counts.
-  package static func precedence(
-    of origin: Service.Origin, in namespace: String, created: UInt64, for client: String
-  ) -> (Int, Int, UInt64, String) {
-    (namespace == client ? 0 : 1, origin.rank, created, namespace)
   }
 
   /// Whether the hosts of a Sidecar's egress listener admit a host of a namespace.
@@ -88,17 +79,5 @@ public enum Visibility {
     let others = serviceNamespace == client ? [rootNamespace] : [serviceNamespace, rootNamespace]
     return [RulePlace(namespace: client, client: client, isRoot: client == rootNamespace, isClientsOwn: true)]
       + others.map { RulePlace(namespace: $0, client: client, isRoot: $0 == rootNamespace) }
-  }
-}
-
-extension Service.Origin {
-  /// Which definition of one host name wins.
-  package var rank: Int {
-    switch self {
-    case .kubernetesService: 0
-    case .serviceEntry: 1
-    case .registration: 2
-    case .serviceImport: 3
-    }
   }
 }

@@ -1,6 +1,10 @@
+import SnapshotModel
+
 /// Which namespaces the mesh sees, by the labels of their Namespace objects (Istio, `discoverySelectors`). The root namespace is one
 /// like the others; only the mesh's own configuration is always read.
 public struct DiscoveredNamespaces: Sendable {
+  package static let remedy: String = "label the namespace, or select it in the mesh's discoverySelectors"
+
   /// One of them has to match; none: every namespace is seen.
   package var selectors: [GatewayAPI.Selector]
   /// Of namespaces that have an object.
@@ -29,14 +33,33 @@ public struct DiscoveredNamespaces: Sendable {
     return contains(namespace) != before
   }
 
+  /// Follows a change of the configuration. The object is nil if it was deleted.
+  mutating func use(_ object: MeshObject?, at key: ObjectKey) {
+    if key.kind == .namespace { labels[key.name] = object?.meta.labels }
+    if key == MeshConfiguration.key { selectors = MeshConfiguration.of(object)?.discoverySelectors ?? [] }
+  }
+
+  private init(of objects: [StoredObject]) {
+    self.init()
+    for stored in objects { use(stored.object, at: stored.key) }
+  }
+
   /// The objects that the mesh sees, of a whole configuration.
   public static func visible(_ objects: [StoredObject]) -> [StoredObject] {
-    let configuration = objects.first { $0.key == MeshConfiguration.key }
-    var namespaces = DiscoveredNamespaces(MeshConfiguration.of(configuration?.object)?.discoverySelectors ?? [])
-    if namespaces.selectors.isEmpty { return objects }
-    for object in objects where object.key.kind == .namespace {
-      _ = namespaces.use(object.object.meta.labels, of: object.key.name)
-    }
+    let namespaces = DiscoveredNamespaces(of: objects)
     return objects.filter { namespaces.contains($0.key) }
+  }
+
+  /// The namespaces of the services that the mesh does not see, by host.
+  public static func hiddenHosts(of objects: [StoredObject], _ settings: ReferenceRules.Settings) -> [String: String] {
+    let namespaces = DiscoveredNamespaces(of: objects)
+    if namespaces.selectors.isEmpty { return [:] }
+    let registered = settings.registeredHosts.compactMap { host in
+      MeshNames.service(ofHost: host, domain: settings.domain).map { (host, $0.namespace) }
+    }
+    let written = objects.flatMap { stored in
+      stored.object.serviceHosts(domain: settings.domain).map { ($0, stored.key.namespace) }
+    }
+    return Dictionary((registered + written).filter { !namespaces.contains($0.1) }, uniquingKeysWith: min)
   }
 }

@@ -21,7 +21,7 @@ actor ConfigurationReview {
     let now = node.clock.seconds
     var input = AnalysisInput { Certificate.problem(ofChain: $0, now: now) }
     input.nodesOpenPorts = true
-    input.guardFacts = node.features.guards.facts
+    input.guardFacts = node.features.guards.facts(in: control)
     input.isolatesTenants = node.settings.isolatesTenants
     input.use(credentialProblems: AnalysisSource(node: node).credentialProblems())
     input.add(ConfigSource(name: "", text: await AnalysisSource(node: node).registeredObjects()))

@@ -1,0 +1,87 @@
+import SnapshotModel
+
+/// What an object or a registration says of a host, as far as it matters when several define that host.
+public protocol ServiceDefinition {
+  var origin: Service.Origin { get }
+  var namespace: String { get }
+  /// The name of the object, or empty for a registration.
+  var name: String { get }
+  var created: UInt64 { get }
+  var exportTo: Set<String> { get }
+  /// The `resolution` and `workloadSelector` of a ServiceEntry.
+  var resolution: ServiceEntry.Resolution? { get }
+  var workloadSelector: [String: String]? { get }
+  /// The `externalName` of a Service.
+  var aliasTarget: String? { get }
+}
+
+extension ServiceDefinition {
+  /// Orders the definitions of one host in the same way on every node: by origin, then by age.
+  public func precedes(_ other: Self) -> Bool {
+    (origin.rank, created, namespace, name) < (other.origin.rank, other.created, other.namespace, other.name)
+  }
+
+  /// A team's ServiceEntry does not take the calls that other namespaces, or the mesh itself, make to its host.
+  public func takesCalls(from caller: String?, teams: Set<String>) -> Bool {
+    origin != .serviceEntry || namespace == caller || !teams.contains(namespace)
+  }
+}
+
+/// Chooses among the definitions of a host, for the compiler, `apply` and `analyze`. They pass only the definitions that lie in
+/// `DiscoveredNamespaces`.
+public enum ServiceChoice {
+  /// How far an externalName that stands for another is followed (Istio).
+  public static let aliasDepthMax: Int = 10
+
+  /// Splits the definitions in one namespace into the parts of its service, and those without effect. The first definition counts.
+  /// Others add to it if they find their endpoints in the same way and the same clients see them (Istio, `canMergeServices`).
+  package static func merge<Definition: ServiceDefinition>(_ all: [Definition]) -> (parts: [Definition], ignored: [Definition])
+  {
+    let sorted = all.sorted { $0.precedes($1) }
+    func isPart(_ other: Definition) -> Bool {
+      let first = sorted[0]
+      return other.origin == first.origin && other.resolution == first.resolution
+        && other.workloadSelector == first.workloadSelector && other.exportTo == first.exportTo
+    }
+    return (sorted.filter(isPart), sorted.filter { !isPart($0) })
+  }
+
+  /// Finds where a client's calls to a host end. The client prefers the service of its own namespace, and follows aliases.
+  ///
+  /// - Parameter services: the merged services of a host, one for each namespace.
+  /// - Returns: `named` is the service under the given name, which may be an alias, and `host` is the last name on the way.
+  @inlinable public static func target<Item>(
+    of host: String, seenFrom client: String, teams: Set<String>, services: (String) -> [Item],
+    definition: (Item) -> some ServiceDefinition
+  ) -> (host: String, named: Item?, service: Item?) {
+    var host = host
+    var named: Item?
+    for _ in 0..<aliasDepthMax {
+      var chosen: Item?
+      for item in services(host) where Visibility.allows(definition(item).exportTo, client) {
+        if let best = chosen.map(definition) {
+          if best.namespace == client { break }
+          if definition(item).namespace != client, best.precedes(definition(item)) { continue }
+        }
+        chosen = item
+      }
+      named = named ?? chosen
+      guard let alias = chosen.map(definition), let next = alias.aliasTarget,
+        services(next).contains(where: { definition($0).takesCalls(from: alias.namespace, teams: teams) })
+      else { return (host, named, chosen) }
+      host = next
+    }
+    return (host, named, nil)
+  }
+}
+
+extension Service.Origin {
+  fileprivate var rank: Int {
+    switch self {
+    case .kubernetesService: 0
+    case .serviceEntry: 1
+    case .registration: 2
+    case .serviceImport: 3
+    }
+  }
+}
