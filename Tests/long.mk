@@ -138,7 +138,7 @@ tools:
 test-packages: tools
 	@scripts/install/tools shellcheck ruff eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol glewlwyd h2load pgrep valgrind
 	@scripts/install/tools pebble knotd knsupdate rpmbuild patchelf $(TOOLS)
-	@[ -e /usr/include/nghttp2/nghttp2.h ] || scripts/install/packages --no-password libnghttp2-dev || true
+	@scripts/build/has-nghttp2 || scripts/install/packages --no-password libnghttp2-dev || true
 	@ldconfig -p | grep -q libluajit-5.1 || scripts/install/packages --no-password libluajit-5.1-2 || true
 	@for modules in "pip pytest" grpc authlib; do scripts/install/find-python $$modules; done || true
 

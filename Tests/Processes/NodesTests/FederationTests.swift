@@ -35,7 +35,7 @@ extension ProcessTests {
       let server = try RunningProcess(
         [
           "/bin/sh", "-c", #"cd "$1" && exec "$0" s_server -accept "$2" -cert bundle.crt -key bundle.key -HTTP"#,
-          ServerCertificates.program, cluster.directory, "\(address):9443",
+          AuthorityFiles.program, cluster.directory, "\(address):9443",
         ], log: cluster.logPath("bundle-server"))
       defer { server.signal(SIGKILL) }
       try eventually("openssl s_server") { cluster.log("bundle-server").contains("ACCEPT") }

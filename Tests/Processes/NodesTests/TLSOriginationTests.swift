@@ -114,7 +114,6 @@ extension ProcessTests {
 
 /// Certificates of two authorities, made by OpenSSL's command.
 struct ServerCertificates {
-  static let program = "/usr/bin/openssl"
   private let directory: String
 
   init(in directory: String) throws {
@@ -134,7 +133,8 @@ struct ServerCertificates {
   func make(_ name: String, _ options: [String]) throws {
     let log = path("\(name).log")
     let command = [
-      Self.program, "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-keyout",
+      AuthorityFiles.program, "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
+      "-keyout",
       path("\(name).key"), "-out", path("\(name).crt"),
     ]
     let status = try RunningProcess(command + options, log: log).ended()
@@ -145,7 +145,8 @@ struct ServerCertificates {
   func serve(_ options: [String], at address: String, _ port: UInt16, log: String) throws -> RunningProcess {
     let process = try RunningProcess(
       [
-        Self.program, "s_server", "-accept", "\(address):\(port)", "-cert", path("server.crt"), "-key", path("server.key"),
+        AuthorityFiles.program, "s_server", "-accept", "\(address):\(port)", "-cert", path("server.crt"), "-key",
+        path("server.key"),
         "-www",
       ] + options, log: log)
     try eventually("openssl s_server on \(port)") { text(of: log).contains("ACCEPT") }
