@@ -86,7 +86,8 @@ public struct ProtobufWriter: Sendable {
     for shift in stride(from: UInt64(0), to: 64, by: 8) { bytes.append(UInt8(truncatingIfNeeded: value >> shift)) }
   }
 
-  private mutating func varint(_ value: UInt64) {
+  /// Appends a number without a tag, as packed fields and length prefixes have it.
+  public mutating func varint(_ value: UInt64) {
     var rest = value
     while rest >= 0x80 {
       bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)

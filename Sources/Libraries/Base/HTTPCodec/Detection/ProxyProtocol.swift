@@ -235,54 +235,9 @@ private enum AddressText {
     return parseDecimal(text, max: 65_535).map { UInt16($0) }
   }
 
-  static func parse(_ text: ArraySlice<UInt8>, isV6: Bool) -> [UInt8]? { isV6 ? v6(text) : v4(text) }
-
-  private static func v4(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-    let parts = text.split(separator: 0x2E, omittingEmptySubsequences: false)
-    guard parts.count == 4 else { return nil }
-    var bytes: [UInt8] = []
-    for part in parts {
-      guard part.count <= 3, part.count == 1 || part.first != 0x30, let value = parseDecimal(part, max: 255) else { return nil }
-      bytes.append(UInt8(value))
-    }
-    return bytes
-  }
-
-  /// RFC 4291 2.2: eight groups, one run of zeros left out, the last two groups as IPv4 if wished.
-  private static func v6(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-    guard (2...45).contains(text.count) else { return nil }
-    var gap: Int?
-    for index in text.indices.dropLast() where text[index] == 0x3A && text[index + 1] == 0x3A {
-      guard gap == nil else { return nil }
-      gap = index
-    }
-    guard let gap else { return groups(text, allowsIPv4: true).flatMap { $0.count == 16 ? $0 : nil } }
-    guard let head = groups(text[..<gap], allowsIPv4: false), let tail = groups(text[(gap + 2)...], allowsIPv4: true),
-      head.count + tail.count <= 14
-    else { return nil }
-    return head + [UInt8](repeating: 0, count: 16 - head.count - tail.count) + tail
-  }
-
-  private static func groups(_ text: ArraySlice<UInt8>, allowsIPv4: Bool) -> [UInt8]? {
-    if text.isEmpty { return [] }
-    var bytes: [UInt8] = []
-    let parts = text.split(separator: 0x3A, omittingEmptySubsequences: false)
-    for (index, part) in parts.enumerated() {
-      if allowsIPv4, index == parts.count - 1, part.contains(0x2E) {
-        guard let tail = v4(part) else { return nil }
-        bytes += tail
-        continue
-      }
-      guard (1...4).contains(part.count) else { return nil }
-      var value: UInt16 = 0
-      for byte in part {
-        guard let digit = ASCII.hexValue(byte) else { return nil }
-        value = value << 4 | UInt16(digit)
-      }
-      bytes += [UInt8(value >> 8), UInt8(truncatingIfNeeded: value)]
-      if bytes.count > 16 { return nil }
-    }
-    return bytes.count <= 16 ? bytes : nil
+  static func parse(_ text: ArraySlice<UInt8>, isV6: Bool) -> [UInt8]? {
+    guard let address = String(validating: text, as: Unicode.ASCII.self).flatMap(AddressForm.parse) else { return nil }
+    return address.count == (isV6 ? 16 : 4) ? address : nil
   }
 
   static func text(_ address: [UInt8]) -> String {

@@ -19,12 +19,9 @@ extension Exposition {
     family.write(2, help)
     family.write(3, type.rawValue)
     metrics(&family)
-    var length = UInt64(family.bytes.count)
-    while length >= 0x80 {
-      out.append(UInt8(truncatingIfNeeded: length) | 0x80)
-      length >>= 7
-    }
-    out.append(UInt8(length))
+    var length = ProtobufWriter()
+    length.varint(UInt64(family.bytes.count))
+    out.append(contentsOf: length.bytes)
     out.append(contentsOf: family.bytes)
   }
 
@@ -134,7 +131,7 @@ extension ProtobufWriter {
     }
     // Packed, as proto3 has repeated numbers; a zero has to be written, too.
     let start = open(13)
-    for delta in deltas { append(varint: Self.zigzag(delta)) }
+    for delta in deltas { varint(Self.zigzag(delta)) }
     close(start)
   }
 
@@ -145,15 +142,6 @@ extension ProtobufWriter {
       time.write(1, exemplar.unixMilliseconds / 1000)
       time.write(2, exemplar.unixMilliseconds % 1000 * 1_000_000)
     }
-  }
-
-  private mutating func append(varint value: UInt64) {
-    var rest = value
-    while rest >= 0x80 {
-      bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-      rest >>= 7
-    }
-    bytes.append(UInt8(rest))
   }
 
   private static func zigzag(_ value: Int) -> UInt64 { UInt64(bitPattern: Int64(value << 1 ^ value >> 63)) }

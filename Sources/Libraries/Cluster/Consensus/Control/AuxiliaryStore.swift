@@ -67,14 +67,14 @@ extension AuxiliaryStore {
     writer.count(records.count)
     for (key, record) in records.sorted(by: { $0.key < $1.key }) {
       key.encode(to: &writer)
-      Self.encode(record, to: &writer)
+      record.encode(to: &writer)
     }
     writer.count(history.count)
     for write in history {
       writer.varint(write.index.number)
       write.key.encode(to: &writer)
       writer.bool(write.before != nil)
-      if let before = write.before { Self.encode(before, to: &writer) }
+      if let before = write.before { before.encode(to: &writer) }
     }
   }
 
@@ -84,7 +84,7 @@ extension AuxiliaryStore {
     compacted = LogIndex(try reader.boundedNumber())
     for _ in 0..<(try reader.count(max: ControlLimits.objectsMax)) {
       let key = try RecordKey(from: &reader)
-      let record = try Self.record(from: &reader)
+      let record = try ObjectRecord(from: &reader)
       records[key] = record
       mesh.set(key, to: record)
       bytes += Self.cost(key, record.bytes)
@@ -92,20 +92,7 @@ extension AuxiliaryStore {
     for _ in 0..<(try reader.count(max: ControlLimits.auxiliaryWritesMax)) {
       let index = LogIndex(try reader.boundedNumber())
       let key = try RecordKey(from: &reader)
-      remember(Write(index: index, key: key, before: try reader.bool() ? try Self.record(from: &reader) : nil))
+      remember(Write(index: index, key: key, before: try reader.bool() ? try ObjectRecord(from: &reader) : nil))
     }
-  }
-
-  private static func encode(_ record: ObjectRecord, to writer: inout ByteWriter) {
-    writer.varint(record.created.number)
-    writer.varint(record.version.number)
-    writer.lengthPrefixed(record.bytes)
-  }
-
-  private static func record(from reader: inout ByteReader) throws(ByteError) -> ObjectRecord {
-    let created = LogIndex(try reader.boundedNumber())
-    let version = LogIndex(try reader.boundedNumber())
-    let bytes = Array(try reader.lengthPrefixed(max: ControlLimits.objectBytesMax))
-    return ObjectRecord(bytes: bytes, created: created, version: version)
   }
 }

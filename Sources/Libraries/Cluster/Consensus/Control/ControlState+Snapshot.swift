@@ -87,20 +87,16 @@ extension ControlState {
     writer.count(objects.count)
     for (key, object) in sortedObjects {
       key.encode(to: &writer)
-      writer.varint(object.created.number)
-      writer.varint(object.version.number)
-      writer.lengthPrefixed(object.bytes)
+      object.encode(to: &writer)
     }
   }
 
   private mutating func decodeObjects(from reader: inout ByteReader) throws(ByteError) {
     for _ in 0..<(try reader.count(max: ControlLimits.objectsMax)) {
       let key = try RecordKey(from: &reader)
-      let created = LogIndex(try reader.boundedNumber())
-      let version = LogIndex(try reader.boundedNumber())
-      let bytes = Array(try reader.lengthPrefixed(max: ControlLimits.objectBytesMax))
-      objects[key] = ObjectRecord(bytes: bytes, created: created, version: version)
-      objectBytes += bytes.count
+      let object = try ObjectRecord(from: &reader)
+      objects[key] = object
+      objectBytes += object.bytes.count
     }
   }
 
@@ -245,5 +241,19 @@ extension Outcome {
       self = .invalid(reason)
     default: throw .malformed
     }
+  }
+}
+
+extension ObjectRecord {
+  func encode(to writer: inout ByteWriter) {
+    writer.varint(created.number)
+    writer.varint(version.number)
+    writer.lengthPrefixed(bytes)
+  }
+
+  init(from reader: inout ByteReader) throws(ByteError) {
+    created = LogIndex(try reader.boundedNumber())
+    version = LogIndex(try reader.boundedNumber())
+    bytes = Array(try reader.lengthPrefixed(max: ControlLimits.objectBytesMax))
   }
 }

@@ -55,10 +55,7 @@ public struct RevisionHistory: Hashable, Sendable {
       for change in revision.changes {
         change.key.encode(to: &writer)
         writer.bool(change.before != nil)
-        guard let before = change.before else { continue }
-        writer.varint(before.created.number)
-        writer.varint(before.version.number)
-        writer.lengthPrefixed(before.bytes)
+        change.before?.encode(to: &writer)
       }
     }
   }
@@ -69,18 +66,10 @@ public struct RevisionHistory: Hashable, Sendable {
       let previous = LogIndex(try reader.boundedNumber())
       let author = try reader.string(max: ControlLimits.noteBytesMax)
       let changes = try reader.list(max: ControlLimits.changesMax) { r throws(ByteError) in
-        ConfigurationRevision.Change(key: try RecordKey(from: &r), before: try Self.before(from: &r))
+        ConfigurationRevision.Change(key: try RecordKey(from: &r), before: try r.bool() ? try ObjectRecord(from: &r) : nil)
       }
       append(ConfigurationRevision(number: number, previous: previous, author: author, changes: changes))
     }
-  }
-
-  private static func before(from reader: inout ByteReader) throws(ByteError) -> ObjectRecord? {
-    guard try reader.bool() else { return nil }
-    let created = LogIndex(try reader.boundedNumber())
-    let version = LogIndex(try reader.boundedNumber())
-    let bytes = Array(try reader.lengthPrefixed(max: ControlLimits.objectBytesMax))
-    return ObjectRecord(bytes: bytes, created: created, version: version)
   }
 }
 
