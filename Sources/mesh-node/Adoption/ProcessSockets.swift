@@ -22,8 +22,8 @@ struct ProcessSockets {
       Dictionary(tables(transport, of: "self").map { ($0.inode, $0) }) { first, _ in first }
     }
     let (tcp, udp) = (byInode("tcp"), byInode("udp"))
-    return fileNames(in: "/proc").compactMap { name in
-      guard let pid = pid_t(name), pid != getpid() else { return nil }
+    return fileNames(in: "/proc").compactMap { pid_t($0) }.sorted().compactMap { pid in
+      guard pid != getpid() else { return nil }
       let inodes = Set(fileNames(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") })
       guard inodes.contains(where: { tcp[$0] != nil || udp[$0] != nil }) else { return nil }
       let group = HostFile.lines("/proc/\(pid)/cgroup")?.first { $0.hasPrefix("0::") }?.dropFirst(3) ?? ""
