@@ -132,7 +132,7 @@ final class Link: EventHandler, TurnHandler {
     case .securing: continueSecuring()
     case .greeting, .established:
       if isBlocked { flush() }
-      read()
+      read(mayHaveEnded: !readiness.isDisjoint(with: [.peerClosed, .hangup, .error]))
     case .closing: drain()
     case .closed: return
     }
@@ -257,7 +257,9 @@ final class Link: EventHandler, TurnHandler {
   // MARK: Bytes
 
   /// Reads all there is, and only then hands it on: a receiver writes to the channel at once, from another thread, and has it alone.
-  private func read() {
+  ///
+  /// - Parameter mayHaveEnded: the end of the stream may wait behind the bytes, and no further event would tell of it.
+  private func read(mayHaveEnded: Bool = true) {
     var (total, undelivered) = (0, 0)
     defer { if isFlushDue { flush() } }
     while let channel, phase == .greeting || phase == .established {
@@ -274,6 +276,7 @@ final class Link: EventHandler, TurnHandler {
       total += count
       undelivered += count
       decoder.append(UnsafeRawBufferPointer(rebasing: owner.readBuffer[..<count]))
+      if !mayHaveEnded, channel.isDrained { return deliver(channel) }
       guard phase == .greeting || undelivered >= LinkLimits.deliveryBytes else { continue }
       deliver(channel)
       undelivered = 0

@@ -51,6 +51,9 @@ final class LinkChannel: Sendable {
     }
   }
 
+  /// Whether the last read has emptied the socket, so that an event will tell of further bytes.
+  var isDrained: Bool { state.withLock { $0.session?.hasDrainedSocket == true } }
+
   private static func end(_ result: IOResult, _ session: TLSSession) -> Link.End? {
     switch result {
     case .bytes, .wouldBlock: return nil
@@ -89,9 +92,10 @@ final class LinkChannel: Sendable {
     guard let session = state.session else { return .done }
     var total = 0
     while true {
-      if state.written == state.pending.count {
+      // The rest of a batch is filled up, or it would take a TLS record and a system call of its own.
+      if state.pending.isEmpty || (state.written > 0 && state.pending.count - state.written < LinkLimits.writeBatchBytes) {
+        state.pending.removeFirst(state.written)
         state.written = 0
-        state.pending.removeAll(keepingCapacity: true)
         if let outbox { take(from: outbox, &state, now) }
         if state.pending.isEmpty { return .done }
       }

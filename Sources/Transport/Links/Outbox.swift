@@ -64,7 +64,7 @@ final class Outbox: Sendable {
     return result
   }
 
-  /// Puts the next bytes to write into an empty batch; of bulk about as much as there is room for. When there are none, the next
+  /// Adds the next bytes to write to a batch; of bulk about as much as there is room for. When the batch stays empty, the next
   /// send wakes the link, and so does the peer by reading more.
   @discardableResult
   func take(into batch: inout [UInt8], bulkRoom: Int = .max) -> Taken {
