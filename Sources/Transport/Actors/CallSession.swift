@@ -35,10 +35,9 @@ final class CallSession: Sendable {
 
   /// Sends a request; the continuation is resumed exactly once, whatever becomes of it.
   func start(
-    _ call: UInt64, route: CallRoute, body: [UInt8], arguments: Int, deadline: ContinuousClock.Instant,
+    _ call: UInt64, route: CallRoute, invocation: MeshInvocationEncoder, deadline: ContinuousClock.Instant,
     _ continuation: CheckedContinuation<Result<[UInt8], CallFailure>, Never>
   ) {
-    var body = body
     let prepared = state.withLock { state -> Result<UInt32, CallFailure> in
       if let failure = state.closed { return .failure(failure) }
       guard state.pending.count < CallLimits.pendingMax else {
@@ -56,8 +55,11 @@ final class CallSession: Sendable {
     case .success(let known): number = known
     case .failure(let failure): return continuation.resume(returning: .failure(failure))
     }
-    CallHead.fill(&body, remainingMilliseconds: Self.milliseconds(until: deadline), route: number, arguments: arguments)
-    let result = carrier.send(Frame(kind: .request, lane: .calls, id: call, body: body), on: peer.link)
+    invocation.writer.edit {
+      CallHead.fill(
+        &$0, remainingMilliseconds: Self.milliseconds(until: deadline), route: number, arguments: invocation.arguments)
+    }
+    let result = carrier.send(Frame(kind: .request, lane: .calls, id: call, body: invocation.writer.bytes), on: peer.link)
     guard let failure = CallFailure(sending: result, to: peer.node) else { return }
     // Unless the end of the link has failed it already.
     _ = settle(call, .failure(failure))

@@ -47,13 +47,13 @@ final class InboundCall: Sendable {
     await work(self)
     return state.withLock { state in
       state.task = nil
-      return !state.isCancelled || isEarly || runner == nil
+      return !state.isCancelled || isEarly
     }
   }
 
   /// Runs the call in a task of its own.
-  fileprivate func start(then finished: @escaping @Sendable () -> Void) {
-    let task = Task.detached {
+  fileprivate func start(on executor: LinkExecutor?, then finished: @escaping @Sendable () -> Void) {
+    let task = Task.detached(executorPreference: executor) {
       await self.work(self)
       finished()
     }
@@ -72,9 +72,13 @@ final class Mailbox: Sendable {
   private let state = Mutex(State())
   private let callsMax: Int
   private let bytesMax: Int
+  /// Where the calls run; nil for the thread pool.
+  let executor: LinkExecutor?
 
-  init(callsMax: Int = CallLimits.mailboxMax, bytesMax: Int = CallLimits.mailboxBytesMax) {
-    (self.callsMax, self.bytesMax) = (callsMax, bytesMax)
+  init(on executor: LinkExecutor?, callsMax: Int = CallLimits.mailboxMax, bytesMax: Int = CallLimits.mailboxBytesMax) {
+    self.executor = executor
+    self.callsMax = callsMax
+    self.bytesMax = bytesMax
   }
 
   private struct State {
@@ -141,43 +145,21 @@ final class Mailbox: Sendable {
       state.append(call)
       return true
     }
-    if accepted { startReady(mayRunHere: true) }
+    if accepted { startReady() }
     return accepted
   }
 
   /// Starts what may start: concurrent calls each by itself, a serial one by a runner, which then goes on with the others.
-  ///
-  /// - Parameter mayRunHere: never where a call ends, or each could run the next one inside of itself.
-  private func startReady(mayRunHere: Bool = false) {
+  private func startReady() {
     while true {
       let step = state.withLock { state -> Step in
         guard !state.isRunning, let first = state.first else { return .none }
-        switch first.order {
-        case .concurrent: return takeConcurrent(first, &state)
-        case .serial, .brief:
-          guard mayRunHere, first.order == .brief else {
-            startRunner(&state)
-            return .none
-          }
-          state.isRunning = true
-          state.removeFirst()
-          return .run(first)
-        }
+        if first.order == .concurrent { return takeConcurrent(first, &state) }
+        startRunner(&state)
+        return .none
       }
-      switch step {
-      case .none: return
-      case .start(let call): call.start { [self] in finishedConcurrent() }
-      case .run(let call): runHere(call)
-      }
-    }
-  }
-
-  /// Runs a brief call on this thread as far as it goes without waiting.
-  private func runHere(_ call: InboundCall) {
-    Task.immediate { [self] in
-      _ = await call.run(in: nil)
-      state.withLock { $0.isRunning = false }
-      startReady()
+      guard case .start(let call) = step else { return }
+      call.start(on: executor) { [self] in finishedConcurrent() }
     }
   }
 
@@ -195,7 +177,7 @@ final class Mailbox: Sendable {
 
   private func startRunner(_ state: inout State) {
     state.isRunning = true
-    state.runner = Task.detached { await self.run() }
+    state.runner = Task.detached(executorPreference: executor) { await self.run() }
   }
 
   private func run() async {
@@ -216,7 +198,7 @@ final class Mailbox: Sendable {
       }
       switch step {
       case .none: return
-      case .start(let call): call.start { [self] in finishedConcurrent() }
+      case .start(let call): call.start(on: executor) { [self] in finishedConcurrent() }
       case .run(let call):
         if await !call.run(in: runner) { return state.withLock { startRunner(&$0) } }
       }

@@ -8,9 +8,6 @@ public struct MeshTarget: Sendable {
     case serial
     /// Started in order, but the next call does not wait for it. For calls that wait long.
     case concurrent
-    /// Serial, and begun on the thread that carries the links, between two frames, when nothing waits before it. For what
-    /// takes microseconds and never blocks: meanwhile nothing else arrives, not even a heartbeat. Not cancelled once begun.
-    case brief
   }
 
   /// Decodes the arguments, runs the target on an actor of its type, and encodes the body of the reply.

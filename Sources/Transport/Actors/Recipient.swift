@@ -4,7 +4,7 @@ import Synchronization
 
 /// A local actor as remote calls see it: its mailbox, the targets of its type, and how to run one of them.
 final class Recipient: Sendable {
-  let mailbox = Mailbox()
+  let mailbox: Mailbox
   /// By caller; the strangers' is under nil.
   private let smallMailboxes = Mutex<[NodeName?: Mailbox]>([:])
   /// Tells this actor from others that had its name before or in another process; never zero.
@@ -15,6 +15,7 @@ final class Recipient: Sendable {
   /// Holds the actor weakly: its owner keeps it.
   init<Act: MeshActor>(_ actor: Act, life: UInt64) {
     self.life = life
+    mailbox = Mailbox(on: actor is any LinkActor ? actor.actorSystem.linkExecutor : nil)
     targets = Dictionary(Act.targets.map { (Act.wireName(of: $0), $0) }, uniquingKeysWith: { first, _ in first })
     find = { [weak actor] in actor }
   }
@@ -43,7 +44,7 @@ final class Recipient: Sendable {
     return smallMailboxes.withLock { mailboxes in
       if let known = mailboxes[key] { return known }
       if mailboxes.count > LinkLimits.peersMax { mailboxes = mailboxes.filter { $0.value.count > 0 } }
-      let new = Mailbox(callsMax: CallLimits.smallMailboxMax, bytesMax: CallLimits.smallMailboxBytesMax)
+      let new = Mailbox(on: mailbox.executor, callsMax: CallLimits.smallMailboxMax, bytesMax: CallLimits.smallMailboxBytesMax)
       mailboxes[key] = new
       return new
     }

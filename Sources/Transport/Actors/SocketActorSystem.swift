@@ -15,6 +15,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   public typealias ResultHandler = MeshResultHandler
 
   public let node: NodeName
+  public let linkExecutor: LinkExecutor
   private let carrier: any FrameCarrier
   private let gate: CallGate?
   private let names = TargetNames()
@@ -40,6 +41,7 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   init(carrier: any FrameCarrier, gate: CallGate? = nil, pause: @escaping @Sendable (Duration) async throws -> Void) {
     node = carrier.localNode
+    linkExecutor = LinkExecutor(loop: (carrier as? LinkNetwork)?.loop)
     self.carrier = carrier
     self.gate = gate
     watches = WatchTable(carrier: carrier, life: { [actors] in actors.life(of: $0) }, pause: pause)
@@ -223,7 +225,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     let result = await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in
         session.start(
-          call, route: route, body: invocation.writer.bytes, arguments: invocation.arguments, deadline: deadline, continuation)
+          call, route: route, invocation: invocation, deadline: deadline, continuation)
         if Task.isCancelled { session.cancel(call) } else { deadlines.add(deadline, session: session, call: call) }
       }
     } onCancel: {

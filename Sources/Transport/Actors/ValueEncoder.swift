@@ -23,6 +23,13 @@ final class ValueWriter {
 
   var bytes: [UInt8] { writer.bytes }
 
+  /// Changes the written bytes without copying them.
+  func edit(_ change: (inout [UInt8]) -> Void) {
+    var bytes = exchange(&writer, with: ByteWriter(appendingTo: [])).bytes
+    change(&bytes)
+    writer = ByteWriter(appendingTo: bytes)
+  }
+
   /// Appends one value at the top level.
   func append<T: Encodable>(_ value: T) throws {
     try write(value)

@@ -7,7 +7,7 @@ import Transport
 ///     bench-actors server ADDRESS         serves echo calls at 127.x.y.z:port until its input ends
 ///     bench-actors client OWN ADDRESS     makes calls from an address of its own, as lines of its input say:
 ///         calls BYTES CONCURRENCY SECONDS
-///         brief BYTES CONCURRENCY SECONDS
+///         loop BYTES CONCURRENCY SECONDS      the same with callers and actor on their link's loop
 ///         lanes MEGABYTES
 ///
 /// Each line is answered by one of JSON.
@@ -29,29 +29,31 @@ struct BenchActors {
 
   private static func serve(at address: String) async throws {
     let node = try ActorNode(name: "server", address: address, secret: BenchNode.secret)
-    let echo = Echo(actorSystem: node.system)
+    let actors: [any MeshActor] = [Echo(actorSystem: node.system), LoopEcho(actorSystem: node.system)]
     node.network.onFrame(.membership) { [network = node.network] peer, body in
       network.send(.membership, .urgent, to: peer, body: body)
     }
     say("{\"ready\": true}")
     while readLine() != nil {}
-    _ = try await echo.count()
+    extendLifetime(actors)
   }
 
   private static func ask(_ server: String, from own: String) async throws {
     let node = try ActorNode(name: "client", address: own, peers: ["server": server], secret: BenchNode.secret)
     let lanes = LaneLoad(node)
     let echo = try await node.find(Echo.self, on: "server")
+    let loopEcho = try await node.find(LoopEcho.self, on: "server")
     say("{\"ready\": true}")
     while let line = readLine() {
       let words = line.split(separator: " ")
       let numbers = words.dropFirst().compactMap { Int($0) }
       switch words.first {
-      case "brief" where numbers.count == 3:
-        let load = CallLoad(echo: echo, bytes: numbers[0], concurrency: numbers[1], isBrief: true)
-        say(try await load.run(for: .seconds(numbers[2])))
+      case "loop" where numbers.count == 3:
+        let load = CallLoad(bytes: numbers[0], concurrency: numbers[1]) { try await loopEcho.echo($0) }
+        say(
+          try await Task(executorPreference: node.system.linkExecutor) { try await load.run(for: .seconds(numbers[2])) }.value)
       case "calls" where numbers.count == 3:
-        let load = CallLoad(echo: echo, bytes: numbers[0], concurrency: numbers[1])
+        let load = CallLoad(bytes: numbers[0], concurrency: numbers[1]) { try await echo.echo($0) }
         say(try await load.run(for: .seconds(numbers[2])))
       case "lanes" where numbers.count == 1: say(try await lanes.run(bulkMegabytes: numbers[0]))
       default: throw BenchError("not understood: \(line)")

@@ -7,24 +7,19 @@ distributed actor Echo: MeshActor {
   typealias ActorSystem = SocketActorSystem
 
   static let name = "echo"
-  static let targets = [
-    MeshTarget("echo(_:)") { (echo: Echo, bytes: [UInt8]) in try await echo.echo(bytes) },
-    MeshTarget("brief(_:)", order: .brief) { (echo: Echo, bytes: [UInt8]) in try await echo.brief(bytes) },
-    MeshTarget("count()") { (echo: Echo) in try await echo.count() },
-  ]
+  static let targets = [MeshTarget("echo(_:)") { (echo: Echo, bytes: [UInt8]) in try await echo.echo(bytes) }]
 
-  private var calls = 0
+  distributed func echo(_ bytes: [UInt8]) -> [UInt8] { bytes }
+}
 
-  distributed func echo(_ bytes: [UInt8]) async throws -> [UInt8] {
-    calls += 1
-    return bytes
-  }
-  /// The same for the thread that carries the link.
-  distributed func brief(_ bytes: [UInt8]) async throws -> [UInt8] {
-    calls += 1
-    return bytes
-  }
-  distributed func count() async throws -> Int { calls }
+/// The same on the thread that carries the link.
+distributed actor LoopEcho: LinkActor {
+  typealias ActorSystem = SocketActorSystem
+
+  static let name = "loop-echo"
+  static let targets = [MeshTarget("echo(_:)") { (echo: LoopEcho, bytes: [UInt8]) in try await echo.echo(bytes) }]
+
+  distributed func echo(_ bytes: [UInt8]) -> [UInt8] { bytes }
 }
 
 /// What both ends of the link know.

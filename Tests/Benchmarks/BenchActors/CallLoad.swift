@@ -2,10 +2,9 @@ import Primitives
 
 /// Callers that each ask again as soon as they have their answer.
 struct CallLoad {
-  let echo: Echo
   let bytes: Int
   let concurrency: Int
-  var isBrief = false
+  let echo: @Sendable ([UInt8]) async throws -> [UInt8]
 
   /// One line of JSON: calls, seconds, and percentiles of the time a call took.
   func run(for duration: Duration) async throws -> String {
@@ -18,7 +17,7 @@ struct CallLoad {
           var times: [UInt32] = []
           var before = ContinuousClock.now
           while before < end {
-            let answer = isBrief ? try await echo.brief(body) : try await echo.echo(body)
+            let answer = try await echo(body)
             guard answer.count == body.count else { throw BenchError("another answer than was sent") }
             let after = ContinuousClock.now
             times.append(UInt32(clamping: (after - before).inMicroseconds))

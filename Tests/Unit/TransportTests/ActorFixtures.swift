@@ -23,7 +23,7 @@ distributed actor Library: MeshActor {
     MeshTarget("echo(_:)") { (library: Library, book: Book) in try await library.echo(book) },
     MeshTarget("add(_:_:)") { (library: Library, a: Int, b: Int) in try await library.add(a, b) },
     MeshTarget("note(_:)") { (library: Library, number: Int) in try await library.note(number) },
-    MeshTarget("noted()", order: .brief) { (library: Library) in try await library.noted() },
+    MeshTarget("noted()") { (library: Library) in try await library.noted() },
     MeshTarget("fail(with:)") { (library: Library, words: String) in try await library.fail(with: words) },
     MeshTarget("break()") { (library: Library) in try await library.break() },
     MeshTarget("hold()") { (library: Library) in try await library.hold() },

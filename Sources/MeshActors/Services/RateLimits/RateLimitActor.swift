@@ -11,8 +11,8 @@ public distributed actor RateLimitActor: MeshActor {
   public static let name = "rate-limits"
   public static let targets = [
     MeshTarget("lend(_:)", order: .concurrent) { (actor: RateLimitActor, ask: RateLimitAsk) in try await actor.lend(ask) },
-    MeshTarget("giveBack(_:)", order: .brief) { (actor: RateLimitActor, budget: [UInt8]) in try await actor.giveBack(budget) },
-    MeshTarget("note(_:)", order: .brief) { (actor: RateLimitActor, note: RateLimitNote) in try await actor.note(note) },
+    MeshTarget("giveBack(_:)") { (actor: RateLimitActor, budget: [UInt8]) in try await actor.giveBack(budget) },
+    MeshTarget("note(_:)") { (actor: RateLimitActor, note: RateLimitNote) in try await actor.note(note) },
   ]
 
   private let cluster: ClusterRuntime

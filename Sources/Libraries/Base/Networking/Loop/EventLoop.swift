@@ -6,10 +6,10 @@ import Synchronization
 /// One thread that waits for sockets, timers and posted jobs, and runs their handlers.
 ///
 /// The loop is the isolation: handlers, registrations and timers belong to the loop's thread and need no lock. Only
-/// `post`, `enqueue`, `start`, `stop`, `join` and `isOnLoop` may be called from elsewhere. An actor may use a loop as
+/// the posts, `enqueue`, `start`, `stop`, `join` and `isOnLoop` may be called from elsewhere. An actor may use a loop as
 /// its executor. A turn is: wait once, sockets, timers, jobs, then the handlers that asked for the end of the turn.
 ///
-/// Unchecked because confinement to the thread is asserted, not expressible: other threads touch only `inbox` and atomics.
+/// Unchecked because confinement to the thread is asserted, not expressible: other threads touch only locks and atomics.
 public final class EventLoop: SerialExecutor, @unchecked Sendable {
   public let name: String
   /// The monotonic time at which this turn began. On the loop only.
@@ -20,6 +20,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   private let inbox = Mutex(Inbox())
   /// The loop's thread, or 0 while none runs.
   private let thread = Atomic<UInt>(0)
+  private let isStopAsked = Mutex(false)
   private let joinable = Mutex<pthread_t?>(nil)
 
   // Confined to the loop's thread.
@@ -92,6 +93,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
 
   /// Asks the loop to end after the jobs posted so far. Jobs posted later are not run.
   public func stop() {
+    isStopAsked.withLock { $0 = true }
     post { self.stopping = true }
   }
 
@@ -112,6 +114,14 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   /// Runs `job` on the loop, after the jobs posted before. From any thread.
   public func post(_ job: @escaping @Sendable () -> Void) { submit(.closure(job)) }
 
+  /// Posts a job that is sure to run, or returns false after `stop`. From any thread.
+  public func postUnlessStopped(_ job: @escaping @Sendable () -> Void) -> Bool {
+    isStopAsked.withLock { isAsked in
+      if !isAsked { post(job) }
+      return !isAsked
+    }
+  }
+
   public func enqueue(_ job: consuming ExecutorJob) { submit(.executor(UnownedJob(job))) }
 
   public func checkIsolated() { precondition(isOnLoop, "not on loop \(name)") }
@@ -124,7 +134,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
       defer { inbox.waiting = false }
       return inbox.waiting
     }
-    if wake { wakeUp() }
+    if wake, !isOnLoop { wakeUp() }
   }
 
   private func wakeUp() {
@@ -244,7 +254,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   private func runJobs() {
     if nextJob >= jobs.count {
       inbox.withLock { inbox in
-        // Until here a post wakes the loop in vain; the lock is taken twice a turn, not three times.
+        // Until here another thread wakes the loop in vain; the lock is taken twice a turn, not three times.
         inbox.waiting = false
         if !inbox.jobs.isEmpty { swap(&inbox.jobs, &jobs) }
       }
