@@ -28,7 +28,7 @@ from tables import grid, microseconds, milliseconds, relative  # noqa: E402
 
 GO_SOURCES = "/usr/share/gocode"
 NO_SPINNING = ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]
-PEER_HOSTS = range(3, 60)
+PEER_HOSTS = range(1, 60)
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -75,14 +75,18 @@ class Process:
 
 class Ours:
     name = "mesh-node"
+    # The word that asks the client for each mode's calls.
+    modes: dict[str, str] = {"on the link's loop": "loop", "on the thread pool": "calls"}
 
-    def __init__(self, site):
-        self.server = Process([site.program, "server", site.address(1)])
-        self.client = Process([site.program, "client", site.address(2), site.address(1)])
+    def __init__(self, site, mode):
+        self.name, self.verb = f"mesh-node {mode}", self.modes[mode]
+        server = site.address(next(site.hosts))
+        self.server = Process([site.program, "server", server])
+        self.client = Process([site.program, "client", site.address(next(site.hosts)), server])
 
 
 class Go:
-    name, packages = "gRPC", ["golang-go", "golang-google-grpc-dev"]
+    name, verb, packages = "gRPC", "calls", ["golang-go", "golang-google-grpc-dev"]
     modes: dict[str, dict[str, str]] = {"default": {}, "one thread": {"GOMAXPROCS": "1"}}
 
     @staticmethod
@@ -91,7 +95,7 @@ class Go:
 
     def __init__(self, site, build, mode):
         package = subprocess.run(["dpkg-query", "-W", "-f=${Version}", "golang-google-grpc-dev"], capture_output=True, text=True)
-        self.name = f"gRPC {package.stdout.partition('-')[0]}, Go {build.version}, {mode}"
+        self.name = f"{self.name} {package.stdout.partition('-')[0]}, Go {build.version}, {mode}"
         program, address = os.path.join(site.folder, f"echo-go-{build.version}"), site.address(next(site.hosts))
         subprocess.run([build.program, "build", "-o", program, os.path.join(HERE, "Peers", "echo.go")], check=True, env={
             **os.environ, "GO111MODULE": "off", "GOPATH": GO_SOURCES, "GOCACHE": os.path.join(site.folder, "go-cache"),
@@ -100,8 +104,15 @@ class Go:
         self.client = Process([program, "client", address, site.folder], self.modes[mode])
 
 
+class TunedGo(Go):
+    """Collects garbage less often, and has fixed windows, which spare the pings that estimate the bandwidth."""
+
+    name = "gRPC-tuned"
+    modes = {"one thread": {"GOMAXPROCS": "1", "GOGC": "800", "WINDOW_BYTES": str(16 << 20)}}
+
+
 class Erlang:
-    name, packages = "Erlang", ["erlang-base", "erlang-ssl"]
+    name, verb, packages = "Erlang", "calls", ["erlang-base", "erlang-ssl"]
     # By default an idle scheduler spins, which counts as CPU.
     modes: dict[str, list[str]] = {"default": [], "no spinning": NO_SPINNING, "one scheduler, no spinning": ["+S", "1", *NO_SPINNING]}
 
@@ -176,15 +187,15 @@ def installed(kind) -> list[Build]:
 class Bench:
     def __init__(self, options):
         self.site = Site(options.program)
-        self.seconds, self.rounds = (1, 1) if options.quick else (3, 3)
+        self.seconds, self.rounds = (1, 1) if options.quick else (1, 5)
         self.megabytes = 100 if options.quick else 1_024
         self.only, self.peers, self.calls, self.lanes = options.only or "", [], {}, None
         self.is_whole = not self.only
 
     def start(self):
         if self.only in Ours.name:
-            self.peers.append(Ours(self.site))
-        for kind in (kind for kind in (Erlang, Go) if self.only in kind.name):
+            self.peers += [Ours(self.site, mode) for mode in Ours.modes]
+        for kind in (kind for kind in (Erlang, Go, TunedGo) if self.only in kind.name):
             variants = [(build, mode) for build in installed(kind) for mode in kind.modes]
             if not variants:
                 self.leave_out(kind.name, f"{' and '.join(kind.packages)} are not installed")
@@ -200,7 +211,7 @@ class Bench:
 
     def measure(self, peer, size, concurrency, seconds):
         before = [end.seconds() for end in (peer.server, peer.client)]
-        answer = peer.client.ask(f"calls {size} {concurrency} {seconds}")
+        answer = peer.client.ask(f"{peer.verb} {size} {concurrency} {seconds}")
         after = [end.seconds() for end in (peer.server, peer.client)]
         answer["cpu"] = (sum(after) - sum(before)) * 1e6 / max(1, answer["calls"])
         answer["rate"] = answer["calls"] / answer["seconds"]
@@ -232,11 +243,17 @@ class Bench:
                    "callsPerSecond": round(middle["rate"]), "p50Microseconds": middle["p50"],
                    "p99Microseconds": middle["p99"]}
 
-    def table(self):
+    def comparison(self, mode):
+        """The peers beside one of our modes."""
         costs = {}
         for (size, concurrency, name), rounds in self.calls.items():
-            costs.setdefault(f"{size:,} B, {concurrency:,} in flight", {})[name] = [each["cpu"] for each in rounds]
-        table = grid("CPU per call", [relative(work, samples, microseconds) for work, samples in costs.items()])
+            name = name.removesuffix(f" {mode}")
+            if not name.startswith(f"{Ours.name} "):
+                costs.setdefault(f"{size:,} B, {concurrency:,} in flight", {})[name] = [each["cpu"] for each in rounds]
+        return grid(f"CPU per call, {mode}", [relative(work, samples, microseconds) for work, samples in costs.items()])
+
+    def table(self):
+        table = "\n\n".join(self.comparison(mode) for mode in Ours.modes)
         if not self.lanes:
             return table
         links = {"idle link": self.lanes["idle"], f"during a bulk transfer of {self.lanes['megabytes']:,} MiB": self.lanes["bulk"]}

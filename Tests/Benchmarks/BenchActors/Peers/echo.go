@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"sort"
+	"strconv"
 	"sync"
 	"time"
 
@@ -28,6 +29,9 @@ func (raw) Marshal(v interface{}) ([]byte, error)      { return *v.(*[]byte), ni
 func (raw) Unmarshal(data []byte, v interface{}) error { *v.(*[]byte) = data; return nil }
 func (raw) Name() string                               { return "raw" }
 func (raw) String() string                             { return "raw" }
+
+// window is that of flow control. With 0, gRPC estimates it.
+var window, _ = strconv.Atoi(os.Getenv("WINDOW_BYTES"))
 
 func check(err error) {
 	if err != nil {
@@ -60,7 +64,8 @@ func echo(_ interface{}, _ context.Context, decode func(interface{}) error, _ gr
 func serve(address, folder string) {
 	listener, err := net.Listen("tcp", address)
 	check(err)
-	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(settings(folder, "server"))), grpc.CustomCodec(raw{}))
+	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(settings(folder, "server"))), grpc.CustomCodec(raw{}),
+		grpc.InitialWindowSize(int32(window)), grpc.InitialConnWindowSize(int32(window)))
 	server.RegisterService(&grpc.ServiceDesc{
 		ServiceName: "bench.Echo", HandlerType: (*interface{})(nil),
 		Methods: []grpc.MethodDesc{{MethodName: "Echo", Handler: echo}},
@@ -105,7 +110,8 @@ func measure(connection *grpc.ClientConn, bytes, concurrency, seconds int) {
 }
 
 func ask(address, folder string) {
-	connection, err := grpc.Dial(address, grpc.WithTransportCredentials(credentials.NewTLS(settings(folder, "client"))))
+	connection, err := grpc.Dial(address, grpc.WithTransportCredentials(credentials.NewTLS(settings(folder, "client"))),
+		grpc.WithInitialWindowSize(int32(window)), grpc.WithInitialConnWindowSize(int32(window)))
 	check(err)
 	for {
 		body, answer := []byte{1}, []byte{}
