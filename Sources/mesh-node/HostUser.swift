@@ -19,7 +19,11 @@ struct HostUser: Sendable {
       guard let number else { throw CommandFailure("this host has no user '\(text)'; create it: useradd --system \(text)") }
       // A group that has the same number is somebody else's.
       let own = getgrgid(gid_t(number)) == nil ? gid_t(number) : Self.noGroup
-      (self.name, home, id, group, self.groups) = (text, "/", uid_t(number), own, [own])
+      self.name = text
+      home = "/"
+      id = uid_t(number)
+      group = own
+      self.groups = [own]
       return
     }
     self.name = String(cString: name)

@@ -51,7 +51,7 @@ struct OwnAddress {
   private static func ask(_ member: SocketAddress, from own: IPAddress) -> IPAddress? {
     guard let socket = try? Socket.connect(to: member, from: own), isReady(socket.descriptor, for: POLLOUT) else { return nil }
     _ = ProxyProtocol.header(naming: MeshPortPurpose.reflection.authority).withUnsafeBytes { socket.write($0) }
-    var answer: [UInt8] = [UInt8](repeating: 0, count: Int(INET6_ADDRSTRLEN) + 1)
+    var answer = [UInt8](repeating: 0, count: Int(INET6_ADDRSTRLEN) + 1)
     guard isReady(socket.descriptor, for: POLLIN),
       case .bytes(let count) = answer.withUnsafeMutableBytes({ socket.read(into: $0) })
     else { return nil }
@@ -59,7 +59,7 @@ struct OwnAddress {
   }
 
   private static func isReady(_ descriptor: Int32, for event: Int32) -> Bool {
-    var wanted: pollfd = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+    var wanted = pollfd(fd: descriptor, events: Int16(event), revents: 0)
     return poll(&wanted, 1, waitMilliseconds) > 0
   }
 }

@@ -37,12 +37,20 @@ final class RegistrationConnection {
   }
 
   /// Ends the registration. The next one is due at once.
-  func close() { (stream, nextAttempt) = (nil, .now) }
+  func close() {
+    stream = nil
+    nextAttempt = .now
+  }
 
   /// The events that have arrived. Throws the node's refusal, unless the node is only starting or stopping.
   func events() throws -> [WorkloadEventLine] {
     guard let stream else { return [] }
-    defer { if stream.hasEnded { (self.stream, nextAttempt) = (nil, .now + Self.retryInterval) } }
+    defer {
+      if stream.hasEnded {
+        self.stream = nil
+        nextAttempt = .now + Self.retryInterval
+      }
+    }
     let events: [WorkloadEventLine]
     do { events = try stream.readAvailable() } catch let failure as AdminFailure where failure.code == .unavailable {
       return []

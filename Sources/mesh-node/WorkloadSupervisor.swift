@@ -35,7 +35,8 @@ final class WorkloadSupervisor {
     client: AdminClient, request: WorkloadRequest, command: [String], user: HostUser?, stopTimeout: Duration,
     workloadSocket: String, network: ApplicationNetwork? = nil, container: Container? = nil, follower: FollowerLink? = nil
   ) {
-    (self.container, self.follower) = (container, follower)
+    self.container = container
+    self.follower = follower
     self.workloadSocket = workloadSocket
     connection = RegistrationConnection(client: client, request: request, network: network, user: user)
     self.command = command
@@ -53,7 +54,8 @@ final class WorkloadSupervisor {
       for signal in Signals.pending() where signal == SIGTERM || signal == SIGINT || signal == SIGHUP { beginStop() }
       if let reason = child?.poll() {
         guard isRestarting, !stopping, let registration else { return commandEnded(reason) }
-        (isRestarting, stopDeadline) = (false, nil)
+        isRestarting = false
+        stopDeadline = nil
         try startCommand(registration)
       }
       if child == nil && stopping { return .done }

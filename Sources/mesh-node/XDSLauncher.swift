@@ -42,7 +42,9 @@ final class XDSLauncher {
   ]
 
   init(_ options: Options, client: AdminClient, user: HostUser?) {
-    (self.options, self.client, self.user) = (options, client, user)
+    self.options = options
+    self.client = client
+    self.user = user
   }
 
   /// Starts the data plane at the first call, and keeps it supplied at later ones.

@@ -289,12 +289,24 @@ public struct ProposalReply: Codable, Sendable {
   public init(_ outcome: Outcome, applied: LogIndex) {
     self.applied = applied.number
     switch outcome {
-    case .applied(let revision): (kind, number) = (.applied, revision.number)
-    case .unchanged(let revision): (kind, number) = (.unchanged, revision.number)
-    case .conflict(let revision): (kind, number) = (.conflict, revision.number)
-    case .staleEpoch(let epoch): (kind, number) = (.staleEpoch, epoch.number)
-    case .limit(let limit): (kind, number) = (.limit, UInt64(limit.rawValue))
-    case .invalid(let reason): (kind, number) = (.invalid, UInt64(reason.rawValue))
+    case .applied(let revision):
+      kind = .applied
+      number = revision.number
+    case .unchanged(let revision):
+      kind = .unchanged
+      number = revision.number
+    case .conflict(let revision):
+      kind = .conflict
+      number = revision.number
+    case .staleEpoch(let epoch):
+      kind = .staleEpoch
+      number = epoch.number
+    case .limit(let limit):
+      kind = .limit
+      number = UInt64(limit.rawValue)
+    case .invalid(let reason):
+      kind = .invalid
+      number = UInt64(reason.rawValue)
     }
   }
 

@@ -92,8 +92,10 @@ public struct DecodedObjects: Sendable {
       }
       return .some(gone: gone, put: put)
     }
-    let (known, knownReasons) = (decoded, reasons)
-    (decoded, reasons) = ([:], [:])
+    let known = decoded
+    let knownReasons = reasons
+    decoded = [:]
+    reasons = [:]
     let objects = control.sortedObjects.compactMap { key, stored -> StoredObject? in
       guard let same = known[key], same.version == stored.version, !reopened.contains(key) else {
         return decode(key, stored, secrets, other)

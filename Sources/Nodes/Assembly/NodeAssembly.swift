@@ -49,7 +49,8 @@ extension NodeParts {
         Seed(name: $0.name, address: NodeAddress(host: $0.dialledAddress, port: file.ports.link), secondHost: $0.secondAddress)
       },
       configuration: ClusterConfiguration(voters: voters, learners: []))
-    (local.listenHost, local.secondHost) = (node.address, node.secondAddress)
+    local.listenHost = node.address
+    local.secondHost = node.secondAddress
     local.programVersion = MeshVersion.version
     local.votersWanted = file.voters
     local.isResuming = isResuming

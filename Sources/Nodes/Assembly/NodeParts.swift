@@ -40,7 +40,11 @@ struct NodeParts {
 
   /// Opens everything on the disk. An error names the file and the remedy.
   init(file: ClusterFile, node: ClusterFile.Node, options: StartOptions, log: NodeLog, clock: WallClock) throws {
-    (self.file, self.node, self.options, self.log, self.clock) = (file, node, options, log, clock)
+    self.file = file
+    self.node = node
+    self.options = options
+    self.log = log
+    self.clock = clock
     users = file.localUsers
     directory = file.dataDirectory(of: node)
     let meshAddress = SocketAddress(endpoint: node.address, port: file.ports.mesh)

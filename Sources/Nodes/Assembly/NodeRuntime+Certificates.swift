@@ -40,7 +40,8 @@ extension NodeRuntime {
 
   /// Without authorities that the configuration adds: a user who may write that must not be able to issue users.
   nonisolated var nodeAuthorities: [Certificate] {
-    let (own, control) = (parts.authority.certificate, cluster.view.control)
+    let own = parts.authority.certificate
+    let control = cluster.view.control
     return (control.rights.isWorker(node.name) ? [] : [own]) + control.signingAuthorities.filter { $0 != own }
   }
 

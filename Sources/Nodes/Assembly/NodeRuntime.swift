@@ -63,7 +63,7 @@ actor NodeRuntime {
   nonisolated let componentList: Mutex<[any NodeComponent]> = Mutex([])
   var tasks: [Task<Void, Never>] = []
   /// Ends the wait of `NodeProcess` for a signal, or for one of the values that end the process.
-  nonisolated let attention: Wakeup = Wakeup()
+  nonisolated let attention: Wakeup = .init()
   private(set) var isAskedToLeave = false { didSet { attention.signal() } }
   var isStopping = false
   var isResuming = false

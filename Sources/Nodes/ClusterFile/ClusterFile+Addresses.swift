@@ -15,7 +15,10 @@ extension ClusterFile.Node {
     guard AddressForm.isIPv6(own) == AddressForm.isIPv6(address) else {
       throw object.problem("listen", "has to be of the same family as the address \(address) that leads to it")
     }
-    if own != address { (publicAddress, address) = (address, own) }
+    if own != address {
+      publicAddress = address
+      address = own
+    }
   }
 
   /// The one of a peer's addresses that this node connects to.

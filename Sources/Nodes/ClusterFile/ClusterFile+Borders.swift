@@ -5,7 +5,8 @@ import Sites
 
 extension BorderSettings {
   init?(of object: inout ClusterFileObject) throws(ClusterFileError) {
-    var (isBorder, address): (Bool, BorderAddress?) = (true, nil)
+    var isBorder = true
+    var address: BorderAddress? = nil
     switch try object.optionalObject("border")?.value {
     case nil: isBorder = false
     case .bool(let flag): isBorder = flag

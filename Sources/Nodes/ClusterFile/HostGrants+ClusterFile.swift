@@ -19,8 +19,10 @@ extension HostGrants {
       guard let wrong = names.first(where: { $0 != Self.everyNamespace && (try? DNSLabel($0)) == nil }) else { continue }
       throw object.problem(key, "\(JSONText.quoted(wrong)) is neither a namespace nor \"\(Self.everyNamespace)\"")
     }
-    (fileRoots, socketRoots) = (PathRoots(files), PathRoots(sockets))
-    (scriptNamespaces, localEndpointNamespaces) = (Set(scripts), Set(endpoints))
+    fileRoots = PathRoots(files)
+    socketRoots = PathRoots(sockets)
+    scriptNamespaces = Set(scripts)
+    localEndpointNamespaces = Set(endpoints)
   }
 }
 

@@ -58,7 +58,8 @@ actor CertificateWatch: NodeComponent {
   }
 
   private func ofHeldCertificates() async -> [Problem] {
-    let (revision, now) = (await node.snapshots.serving?.snapshot.revision, node.parts.clock.seconds)
+    let revision = await node.snapshots.serving?.snapshot.revision
+    let now = node.parts.clock.seconds
     if let known, known.revision == revision, (0..<Self.memorySeconds).contains(now - known.at) { return known.problems }
     let problems = await node.certificates.compactMap { held in
       held.note(at: now).map { Problem(held.state(at: now).isUsable ? .certificateExpiring : .certificateInvalid, $0) }

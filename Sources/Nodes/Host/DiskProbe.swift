@@ -12,7 +12,7 @@ final class DiskProbe<Value: Sendable>: Sendable {
   private static var timeout: Duration { .milliseconds(250) }
 
   private let ask: @Sendable () -> Value?
-  private let queue: DispatchQueue = DispatchQueue(label: "disk probe")
+  private let queue: DispatchQueue = .init(label: "disk probe")
   private let state: Mutex<State> = Mutex(State())
 
   init(_ ask: @escaping @Sendable () -> Value?) { self.ask = ask }

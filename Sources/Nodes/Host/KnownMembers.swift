@@ -19,7 +19,8 @@ struct KnownMembers {
   /// Nil for a node whose file names others, or that has joined: such a node begins no cluster by itself.
   init?(of node: ClusterFile.Node, in file: ClusterFile) {
     guard !file.hasJoined, file.nodes.count == 1 else { return nil }
-    (self.file, self.node) = (file, node)
+    self.file = file
+    self.node = node
   }
 
   /// Refuses an empty data directory with a token, or while a member runs. Where none answers, all hosts may have been wiped on purpose.

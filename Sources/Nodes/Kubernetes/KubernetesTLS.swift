@@ -18,12 +18,14 @@ final class KubernetesTLS: ServerSecurity {
   }
 
   func context() -> TLSContext? {
-    let (now, version) = (node.parts.clock.seconds, node.cluster.view.control.trust.version.number)
+    let now = node.parts.clock.seconds
+    let version = node.cluster.view.control.trust.version.number
     if let current, current.use.contains(now), current.trust.bundle.version == version { return current.context }
     do {
       let bundle = try TrustBundle(trustDomain: node.file.trustDomain, authorities: node.nodeAuthorities, version: version)
       if let current, current.use.contains(now), current.trust.grow(to: bundle) { return current.context }
-      let (key, lifetime) = (PrivateKey.generate(), node.file.certificates.node)
+      let key = PrivateKey.generate()
+      let lifetime = node.file.certificates.node
       let subject = NamedSubject.server(name: try DNSLabel(KubernetesAccess.tlsServerName), addresses: [host])
       let chain = try node.parts.authority.issue(to: key.publicKey, subject: subject, now: now, lifetime: lifetime)
       let trust = GrowingTrust(bundle)

@@ -11,7 +11,7 @@ final class AuditLog: AuditSink {
   private let node: String
   private let now: @Sendable () -> UInt64
   /// Looks up the names of users, which can take time.
-  private let naming: StorageExecutor = StorageExecutor()
+  private let naming: StorageExecutor = .init()
   private let unnamed: Atomic<Int> = Atomic(0)
   private let isFull: DiskProbe<Bool>
 

@@ -4,10 +4,10 @@ import Synchronization
 
 /// The file, pipe or terminal of a log. Opening and writing may block for ever, so a running node leaves both to `LogOutput`.
 final class LogDestination: Sendable {
-  static let standardOutput: LogDestination = LogDestination(name: "standard output", descriptor: STDOUT_FILENO)
-  static let standardError: LogDestination = LogDestination(name: "standard error", descriptor: STDERR_FILENO)
+  static let standardOutput: LogDestination = .init(name: "standard output", descriptor: STDOUT_FILENO)
+  static let standardError: LogDestination = .init(name: "standard error", descriptor: STDERR_FILENO)
   /// A proxy thread may be the last to let go of a log, and closing waits for a network file system.
-  private static let closing: DispatchQueue = DispatchQueue(label: "closing logs")
+  private static let closing: DispatchQueue = .init(label: "closing logs")
 
   let name: String
   private let opening: @Sendable () -> Int32?

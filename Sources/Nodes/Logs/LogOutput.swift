@@ -31,13 +31,13 @@ final class LogOutput: Sendable {
   private static let known: Mutex<[Known]> = Mutex([])
   private static let callBytesOfAll: Atomic<Int> = Atomic(0)
   private static let droppedOfAll: Atomic<UInt64> = Atomic(0)
-  static let standardOutput: LogOutput = LogOutput(.standardOutput)
+  static let standardOutput: LogOutput = .init(.standardOutput)
 
   let destination: LogDestination
   private let fileBytesMax: Int?
   private let gapLine: GapLine?
   private let state: Mutex<State> = Mutex(State())
-  private let news: DispatchSemaphore = DispatchSemaphore(value: 0)
+  private let news: DispatchSemaphore = .init(value: 0)
 
   /// - Parameter fileBytesMax: a file of this size takes no more lines about calls.
   init(_ destination: LogDestination, fileBytesMax: Int? = nil, gapLine: GapLine? = nil) {

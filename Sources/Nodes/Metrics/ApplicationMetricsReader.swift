@@ -44,7 +44,8 @@ final class ApplicationMetricsReader: Sendable {
       }
       for _ in 0..<MetricsLimits.applicationsAtOnce { ask() }
       for await fetched in group {
-        let (index, answer) = (fetched.key, fetched.value)
+        let index = fetched.key
+        let answer = fetched.value
         if case .success(let text) = answer { room -= text.count }
         results.append((pages[index], answer.flatMap { Self.parse($0, of: pages[index]) }))
         ask()

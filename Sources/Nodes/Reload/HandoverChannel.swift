@@ -30,7 +30,9 @@ final class HandoverChannel: Sendable {
 
   /// The process that has made the channel.
   var creator: pid_t? {
-    var (process, user, group) = (pid_t(0), uid_t(0), gid_t(0))
+    var process = pid_t(0)
+    var user = uid_t(0)
+    var group = gid_t(0)
     return cl_peer_credentials(socket, &process, &user, &group) >= 0 && process > 0 ? process : nil
   }
 

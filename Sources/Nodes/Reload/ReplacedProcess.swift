@@ -26,7 +26,8 @@ actor ReplacedProcess {
   private var connections: Int = 0
 
   init(_ node: NodeRuntime, drain: Duration?, ask: @escaping NodeProcess.AskSuccessor) {
-    (self.node, self.ask) = (node, ask)
+    self.node = node
+    self.ask = ask
     drainEnd = drain.map { EventLoop.monotonicNow() + $0 }
   }
 
@@ -66,7 +67,8 @@ actor ReplacedProcess {
     let statistics = await node.proxy.statistics()
     let metrics = statistics.isKnown ? statistics.metrics : counted
     let counters = CounterGrowth.all(from: exchange(&counted, with: metrics), to: metrics)
-    let (served, now) = (await node.snapshots.servedRevision, EventLoop.monotonicNow())
+    let served = await node.snapshots.servedRevision
+    let now = EventLoop.monotonicNow()
     var status = ReplacedStatus(
       version: MeshVersion.version, replacedAt: replacedAt, connections: connections,
       servedRevision: trouble == nil ? served : 0)
@@ -83,7 +85,8 @@ actor ReplacedProcess {
     guard let new = update.mark else { return }
     if let configuration = update.configuration { read(configuration) }
     if exchange(&mark, with: new) != new, var state {
-      (state.endings, state.workloads) = (new.endings, new.workloads)
+      state.endings = new.endings
+      state.workloads = new.workloads
       await node.snapshots.follow(state, trusting: node.identities.trustBundle(in: state.control))
       await node.sites.endRemovedSites(openingKeysWith: state.secrets)
       let isStricter = await node.snapshots.serving?.openGuardCount ?? 0 > openGuards
@@ -102,7 +105,8 @@ actor ReplacedProcess {
       state = FollowedState(control, secrets: secrets, endings: ConnectionEndings(), workloads: nil)
       openGuards = configuration.openGuards
     } catch {
-      (state, trouble) = (nil, "it cannot read the cluster's state (\(error))")
+      trouble = "it cannot read the cluster's state (\(error))"
+      state = nil
     }
   }
 }

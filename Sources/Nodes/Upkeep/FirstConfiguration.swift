@@ -13,7 +13,7 @@ import Telemetry
 /// Only the holder of the configuration role applies it, from the files of its own host.
 actor FirstConfiguration: NodeComponent {
   /// Signalled while this node holds the role.
-  nonisolated let wakeup: Wakeup = Wakeup()
+  nonisolated let wakeup: Wakeup = .init()
   private let file: ClusterFile
   private let cluster: ClusterRuntime
   private let client: ConfigurationClient

@@ -124,7 +124,10 @@ struct JoinSecretSynchronizer: NodeComponent {
 
 extension NodeRuntime {
   nonisolated var joinSecretSynchronizer: JoinSecretSynchronizer {
-    let (links, parts, identities, log) = (links, parts, identities, log)
+    let links = links
+    let parts = parts
+    let identities = identities
+    let log = log
     return JoinSecretSynchronizer(
       cluster: cluster, system: system, configuration: configuration, files: parts.secretFiles,
       keyFile: SecretsKeyFile(in: "\(parts.directory)/pki"), log: log,

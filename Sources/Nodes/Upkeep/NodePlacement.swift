@@ -46,7 +46,9 @@ struct NodePlacement: Sendable {
   private static let looks = 3
 
   init(of written: ClusterFile.Node, in file: ClusterFile) {
-    (self.file, self.written, node) = (file, written, written)
+    self.file = file
+    self.written = written
+    node = written
     // At a first start a missing address is a mistake in the file, or the wrong host.
     if fileExists("\(file.dataDirectory(of: written))/node.json") { node = present }
   }

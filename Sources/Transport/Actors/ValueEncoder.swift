@@ -210,11 +210,6 @@ private struct UnkeyedWriter: UnkeyedEncodingContainer {
   var count = 0
   var codingPath: [any CodingKey] { [] }
 
-  init(encoder: ValueEncoder, place: ValueWriter.Place?) {
-    self.encoder = encoder
-    self.place = place
-  }
-
   private mutating func element() throws {
     guard let place else { throw ValueError.tooDeep }
     try encoder.writer.resume(place)

@@ -103,16 +103,27 @@ final class ValueTape {
     case ValueTag.false, ValueTag.true:
       node.kind = .bool
       node.payload = tag == ValueTag.true ? 1 : 0
-    case ValueTag.unsigned: (node.kind, node.payload) = (.unsigned, try reader.varint())
-    case ValueTag.negative: (node.kind, node.payload) = (.negative, try reader.varint())
-    case ValueTag.float: (node.kind, node.payload) = (.float, UInt64(try reader.uint32()))
-    case ValueTag.double: (node.kind, node.payload) = (.double, try reader.uint64())
+    case ValueTag.unsigned:
+      node.kind = .unsigned
+      node.payload = try reader.varint()
+    case ValueTag.negative:
+      node.kind = .negative
+      node.payload = try reader.varint()
+    case ValueTag.float:
+      node.kind = .float
+      node.payload = UInt64(try reader.uint32())
+    case ValueTag.double:
+      node.kind = .double
+      node.payload = try reader.uint64()
     case ValueTag.string, ValueTag.bytes:
       let content = try reader.lengthPrefixed(max: CallLimits.bodyBytesMax)
-      (node.kind, node.payload) = (tag == ValueTag.string ? .string : .bytes, UInt64(content.startIndex))
+      node.kind = tag == ValueTag.string ? .string : .bytes
+      node.payload = UInt64(content.startIndex)
       node.count = Int32(content.count)
     case ValueTag.array, ValueTag.map: node.kind = tag == ValueTag.map ? .map : .array
-    case ValueTag.smallNumber...: (node.kind, node.payload) = (.unsigned, UInt64(tag & 0x7F))
+    case ValueTag.smallNumber...:
+      node.kind = .unsigned
+      node.payload = UInt64(tag & 0x7F)
     default: throw ValueError.unknownTag(tag)
     }
     if let container = open.last { nodes[container].count += 1 }

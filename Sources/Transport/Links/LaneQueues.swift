@@ -77,7 +77,10 @@ struct LaneQueues: Sendable {
     let index = Int(frame.lane.rawValue)
     var framesMax = frame.lane == .calls ? LinkLimits.callsFramesMax : LinkLimits.laneFramesMax
     var bytesMax = Self.bytesMax(frame.lane)
-    if frame.kind == .request { (framesMax, bytesMax) = (framesMax / 4 * 3, bytesMax / 4 * 3) }
+    if frame.kind == .request {
+      framesMax = framesMax / 4 * 3
+      bytesMax = bytesMax / 4 * 3
+    }
     guard queues[index].count + fragments <= framesMax, queues[index].bytes + added <= bytesMax else { return .queueFull }
     queues[index].append(frame, frames: fragments, bytes: added)
     return .queued

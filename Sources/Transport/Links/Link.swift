@@ -260,7 +260,8 @@ final class Link: EventHandler, TurnHandler {
   ///
   /// - Parameter mayHaveEnded: the end of the stream may wait behind the bytes, and no further event would tell of it.
   private func read(mayHaveEnded: Bool = true) {
-    var (total, undelivered) = (0, 0)
+    var total = 0
+    var undelivered = 0
     defer { if isFlushDue { flush() } }
     while let channel, phase == .greeting || phase == .established {
       guard total < LinkLimits.readBatchBytes else {

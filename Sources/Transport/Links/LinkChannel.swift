@@ -38,7 +38,8 @@ final class LinkChannel: Sendable {
   /// The result, and why there will be no further bytes; nil while there may be some.
   func read(into buffer: UnsafeMutableRawBufferPointer, at now: Instant) -> (result: IOResult, end: Link.End?) {
     // The address goes through the lock as a number: spans of the caller's may not.
-    let (address, count) = (UInt(bitPattern: buffer.baseAddress), buffer.count)
+    let address = UInt(bitPattern: buffer.baseAddress)
+    let count = buffer.count
     return state.withLock { state in
       guard let session = state.session else { return (.endOfStream, .failed("the link is closed")) }
       let result = session.read(

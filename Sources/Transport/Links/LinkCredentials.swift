@@ -50,7 +50,9 @@ struct LinkSecurity: Sendable {
     }
     self.credentials = credentials
     if let old, old.credentials.identity.chain == credentials.identity.chain, old.trust.grow(to: credentials.bundle) {
-      (trust, server, client) = (old.trust, old.server, old.client)
+      trust = old.trust
+      server = old.server
+      client = old.client
       return
     }
     trust = GrowingTrust(credentials.bundle)

@@ -5,7 +5,8 @@ import Primitives
 extension LinkDriver {
   /// Reads the wall clock once and counts on from there, so that a link shows later by which clock it was opened.
   func clockOfNewLink() -> () -> UInt64? {
-    let (seconds, readAt) = (wallSeconds(), EventLoop.monotonicNow())
+    let seconds = wallSeconds()
+    let readAt = EventLoop.monotonicNow()
     return { UInt64(max(0, seconds + (EventLoop.monotonicNow() - readAt).components.seconds)) }
   }
 

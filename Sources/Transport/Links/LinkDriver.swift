@@ -48,7 +48,7 @@ final class LinkDriver: LinkOwner {
     var replacementAt: Instant?
     var failures = 0
     var lastFailure = ""
-    var claim: NameClaim = NameClaim()
+    var claim: NameClaim = .init()
     /// The peer's wall clock differed from this node's when the last link was opened.
     var clockDiffers = false
     var refusedProcess: (incarnation: UInt64, denial: LinkDenial)?

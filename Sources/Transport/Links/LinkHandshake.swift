@@ -282,7 +282,8 @@ struct LinkHandshake {
   /// Version, cluster and name, before anything is computed for the peer.
   private func checkPlace(_ hello: LinkHello) throws(Refusal) -> UInt16 {
     guard let version = local.versions.common(with: hello.versions) else {
-      let (own, other) = (local.versions, hello.versions)
+      let own = local.versions
+      let other = hello.versions
       throw Refusal(
         code: .versionMismatch, node: hello.node,
         here: "it speaks link protocol \(other.min) to \(other.max), this node \(own.min) to \(own.max); upgrade the older one",

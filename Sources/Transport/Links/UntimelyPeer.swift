@@ -26,7 +26,8 @@ struct UntimelyPeer {
         clockLead = lead
         let words =
           "the clocks of the two nodes differ by \(lead.magnitude) s, so certificates are refused: correct the wrong one"
-        (refusal.here, refusal.there) = (words, words)
+        refusal.here = words
+        refusal.there = words
       }
     }
     let notice = LinkNotice(code: refusal.code.rawValue, text: refusal.there)

@@ -25,7 +25,8 @@ extension Command {
       .value("timeout", "TIME", "how long each application may take to become healthy and to serve (default: 2m)"),
     ]
   ) { arguments in
-    let (wishes, format) = (try AdoptionWishes(arguments), try arguments.format)
+    let wishes = try AdoptionWishes(arguments)
+    let format = try arguments.format
     let timeout = try arguments.duration("timeout") ?? .seconds(120)
     guard geteuid() == 0 else { throw CommandFailure("only root sees the sockets of all programs: sudo mesh-node adopt") }
     guard Systemctl.isRunning else {
@@ -84,7 +85,8 @@ extension AdoptionPlan.Step {
     // Nothing was restarted, and the command has waited for every container.
     if kind == .project { return }
     let began = ContinuousClock.now
-    var (silent, nextNote) = (probes, Duration.seconds(2))
+    var silent = probes
+    var nextNote = Duration.seconds(2)
     while true {
       let workload = try? surveyor.client.call(AdminAPI.workloads).first {
         $0.node == surveyor.client.node && $0.namespace == surveyor.namespace && $0.serviceAccount == service

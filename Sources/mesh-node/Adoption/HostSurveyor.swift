@@ -155,16 +155,16 @@ struct HostSurveyor {
       program.isAttached = container.network.map(captured.contains) == true
       program.obstacle = ContainerPlan.obstacle(container)
       if let task = container.labels[NomadTask.label] {
-        (program.alias, program.selector) = (
-          NomadTask.serviceName(of: task), try? ContainerSelector(label: "\(NomadTask.label)=\(task)")
-        )
+        program.alias = NomadTask.serviceName(of: task)
+        program.selector = try? ContainerSelector(label: "\(NomadTask.label)=\(task)")
         if program.selector == nil {
           program.obstacle = "is a task of Nomad whose name no selector can have; attach it by a label"
         }
       } else if NomadTask.isOfNomad(container.labels) {
         program.obstacle = "only holds the network of a Nomad allocation"
       } else if let pod = container.labels[PodmanPod.label] {
-        (program.alias, program.selector) = (pod, try? ContainerSelector(label: "\(PodmanPod.label)=\(pod)"))
+        program.alias = pod
+        program.selector = try? ContainerSelector(label: "\(PodmanPod.label)=\(pod)")
       }
       guard program.obstacle == nil, let network = ProcessSockets.inode(ofLink: "/proc/\(process)/ns/net", kind: "net") else {
         return program

@@ -21,7 +21,8 @@ struct ProcessSockets {
     func byInode(_ transport: String) -> [UInt64: KernelSocket] {
       Dictionary(tables(transport, of: "self").map { ($0.inode, $0) }) { first, _ in first }
     }
-    let (tcp, udp) = (byInode("tcp"), byInode("udp"))
+    let tcp = byInode("tcp")
+    let udp = byInode("udp")
     return fileNames(in: "/proc").compactMap { pid_t($0) }.sorted().compactMap { pid in
       guard pid != getpid() else { return nil }
       let inodes = Set(fileNames(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") })
@@ -35,7 +36,8 @@ struct ProcessSockets {
 
   /// Where a process and its descendants accept TCP connections.
   static func listeners(below root: pid_t) -> Set<SocketAddress> {
-    var (processes, index) = ([root], 0)
+    var processes = [root]
+    var index = 0
     while index < min(processes.count, descendantsMax) {
       let tasks = "/proc/\(processes[index])/task"
       let children = fileNames(in: tasks).filter { pid_t($0) != nil }.compactMap { HostFile.text("\(tasks)/\($0)/children") }

@@ -127,7 +127,8 @@ private final class SocketMaker: @unchecked Sendable {
         kinds[entry.fd] = nil
       }
       guard polled[0].revents != 0 else { continue }
-      var (address, length) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
+      var address = sockaddr_storage()
+      var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
       let node = cl_accept(door, &address, &length)
       if node >= 0 { admit(Socket(adopting: node)) }
     }

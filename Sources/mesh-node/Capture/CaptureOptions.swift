@@ -13,7 +13,8 @@ enum CaptureMode: String {
   /// nil without that option. Options that would have no effect are refused.
   init?(_ arguments: Arguments) throws(UsageError) {
     let mode = try arguments.value("capture").map(CaptureMode.init(named:))
-    let (hasCommand, hasGroup) = (arguments.trailing?.isEmpty == false, arguments.value("cgroup") != nil)
+    let hasCommand = arguments.trailing?.isEmpty == false
+    let hasGroup = arguments.value("cgroup") != nil
     if mode == .private, !hasCommand { throw UsageError("--capture private is for the COMMAND that is started: -- COMMAND") }
     if try !CaptureOptions(arguments).isEmpty || hasGroup, mode != .host {
       throw UsageError("--cgroup, --exclude, --exclude-inbound and --fail-closed need --capture host")

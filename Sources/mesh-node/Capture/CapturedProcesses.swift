@@ -26,7 +26,8 @@ struct CapturedProcesses {
       let name = "mesh-\(request.namespace)-\(request.workloadName)".filter { $0 != "/" }
       let group = try ControlGroup("\(own)/\(name)")
       try group.enter()
-      (selector, formerGroup) = (.controlGroup(group), own)
+      selector = .controlGroup(group)
+      formerGroup = own
     } catch {
       // The main process of a systemd service has that service's group to itself.
       if let own, own.id != nil, currentEnvironment()["SYSTEMD_EXEC_PID"] == "\(getpid())" {

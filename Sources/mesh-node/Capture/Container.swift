@@ -21,7 +21,8 @@ final class Container {
         "process \(process): \(errorText(errno)); to find a container's process id: podman inspect -f '{{.State.Pid}}' NAME")
     }
     defer { close(namespace) }
-    var (theirs, ours) = (stat(), stat())
+    var theirs = stat()
+    var ours = stat()
     guard fstat(namespace, &theirs) == 0, stat("/proc/self/ns/net", &ours) == 0, theirs.st_ino != ours.st_ino else {
       throw CommandFailure("process \(process) shares the host's network; use: mesh-node run --capture host --cgroup PATH")
     }

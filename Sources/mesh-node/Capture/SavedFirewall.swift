@@ -46,7 +46,9 @@ enum SavedFirewall {
 
   /// Those with tables of the mesh, among these and all that they include.
   private static func files(from paths: [String]) -> [File] {
-    var (pending, seen, found) = (paths, Set<String>(), [File]())
+    var pending = paths
+    var seen = Set<String>()
+    var found = [File]()
     while let written = pending.popLast(), seen.count < filesMax {
       // A link must stay one.
       guard let path = resolvedPath(written) else { continue }

@@ -21,7 +21,8 @@ struct FirewalldChecks {
       let permanent = try? ChildProcess.output(of: ["firewall-cmd", "--permanent", "--list-all-zones"]),
       let name = try? ChildProcess.output(of: ["firewall-cmd", "--get-default-zone"])
     else { return nil }
-    (zones, permanentZones) = (FirewalldZone.all(in: listing), FirewalldZone.all(in: permanent))
+    zones = FirewalldZone.all(in: listing)
+    permanentZones = FirewalldZone.all(in: permanent)
     defaultZone = String(name.prefix { !$0.isWhitespace })
   }
 

@@ -20,7 +20,10 @@ struct AdminSocket: Sendable {
     address = node.address
   }
 
-  init(node: String, path: String) { (self.node, self.path) = (node, path) }
+  init(node: String, path: String) {
+    self.node = node
+    self.path = path
+  }
 
   /// Whether this user may not reach the admin socket, running node or not.
   var isForbidden: Bool { faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) != 0 && errno == EACCES }

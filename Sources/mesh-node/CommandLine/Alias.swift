@@ -3,7 +3,10 @@ struct Alias: Sendable {
   let name: String
   let command: Command
 
-  private init(_ name: String, for command: Command) { (self.name, self.command) = (name, command) }
+  private init(_ name: String, for command: Command) {
+    self.name = name
+    self.command = command
+  }
 
   static let all: [Alias] = [Alias("nodes", for: .members), Alias("proxy-config", for: .config), Alias("pc", for: .config)]
 

@@ -5,7 +5,7 @@ struct Arguments: Sendable {
   let command: String
   private(set) var subcommand: Subcommand?
   private(set) var scope: Scope
-  let fallback: NodeFallback = NodeFallback()
+  let fallback: NodeFallback = .init()
   private let formats: [String]
   private var flags: Set<String> = []
   var values: [String: [String]] = [:]
@@ -19,7 +19,9 @@ struct Arguments: Sendable {
 
   /// Parses `words` against the command's options; `--name=value`, `--name value`, `-s value` and `-svalue` are alike.
   init(_ words: [String], for command: Command) throws(UsageError) {
-    (self.command, scope, formats) = (command.name, command.scope, command.formats)
+    self.command = command.name
+    scope = command.scope
+    formats = command.formats
     let options = command.options + commonOptions
     var words = words
     var index = 0
@@ -61,7 +63,8 @@ struct Arguments: Sendable {
     }
     if operands == ["list"], Alias.listing.contains(where: { $0.name == command.name }) { operands = [] }
     if let named = command.subcommand(in: operands) {
-      (subcommand, scope) = (named, named.scope)
+      subcommand = named
+      scope = named.scope
       operands[0] = named.words[0]
     }
     guard !flag("help") else { return }
@@ -122,7 +125,8 @@ struct Arguments: Sendable {
   func duration(_ name: String) throws(UsageError) -> Duration? {
     guard let text = value(name) else { return nil }
     let units: [Substring: Double] = ["ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
-    var (rest, milliseconds) = (text[...], 0.0)
+    var rest = text[...]
+    var milliseconds = 0.0
     repeat {
       let digits = rest.prefix { $0.isASCII && $0.isNumber || $0 == "." }
       let unit = rest.dropFirst(digits.count).prefix(while: \.isLetter)

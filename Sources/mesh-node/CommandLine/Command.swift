@@ -180,5 +180,8 @@ struct CommandFailure: Error, CustomStringConvertible {
   var advice: (@Sendable () -> String?)?
   var description: String { message }
 
-  init(_ message: String, code: Int32? = nil) { (self.message, self.code) = (message, code) }
+  init(_ message: String, code: Int32? = nil) {
+    self.message = message
+    self.code = code
+  }
 }

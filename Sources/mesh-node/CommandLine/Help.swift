@@ -2,7 +2,7 @@
 struct Help {
   private static let everyday: [Command] = [.demo, .start, .members, .run, .apply, .top, .explain, .dashboard]
 
-  private var page: HelpPage = HelpPage()
+  private var page: HelpPage = .init()
 
   static func overview(_ commands: [Command]) -> String {
     var page = HelpPage()

@@ -28,7 +28,8 @@ struct HelpPage {
 
   mutating func add(paragraphs text: String) {
     for paragraph in text.split(separator: "\n\n") {
-      var (lines, words) = ([String](), [Substring]())
+      var lines = [String]()
+      var words = [Substring]()
       for line in paragraph.split(separator: "\n") {
         guard line.hasPrefix(" ") else {
           words += line.split(separator: " ")

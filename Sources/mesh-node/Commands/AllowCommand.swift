@@ -38,7 +38,8 @@ extension Command {
       guard let port = UInt16(text), port > 0 else { throw UsageError("--port is a number from 1 to 65535, not '\(text)'") }
       return port
     }
-    let (format, timeout) = (try arguments.format, try arguments.duration("timeout") ?? .seconds(10))
+    let format = try arguments.format
+    let timeout = try arguments.duration("timeout") ?? .seconds(10)
     let request = AllowRequest(
       callers: operands.dropLast(), target: target, namespace: arguments.value("namespace") ?? "default",
       ports: ports,

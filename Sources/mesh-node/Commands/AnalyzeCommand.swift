@@ -142,7 +142,7 @@ private struct Analysis {
       if live.isolatesTenants == true {
         // Objects from before isolation was enabled stay until an operator reviews them.
         let objects = ChangeSet([ConfigSource(name: "live", text: live.objects)]).objects
-        var settings: ReferenceRules.Settings = ReferenceRules.Settings()
+        var settings = ReferenceRules.Settings()
         settings.hasImports = input.hasImports
         found += ReferenceRules.foreignHosts(in: objects, settings: settings)
       }

@@ -77,7 +77,8 @@ extension Command {
     let containers = isAll ? AttachedContainers.all : selectors.map(AttachedContainers.init)
     for unit in units { try unit.requireAttached() }
     for attached in containers { try attached.requireAttached() }
-    let (files, client) = (units.map(\.optionsFile) + containers.map(\.optionsFile), try? AdminClient(arguments))
+    let files = units.map(\.optionsFile) + containers.map(\.optionsFile)
+    let client = try? AdminClient(arguments)
     let services = files.compactMap(\.service) + containers.flatMap { $0.servicesOfProject(client) }
     let broken = BrokenCalls(of: services, client: client)
     let checked = CheckedServices(of: files, client: client)
@@ -195,7 +196,8 @@ extension Command {
     guard request.ports.isEmpty || NetworkNamespace(ofProcess: process)?.isRootless != true else {
       throw CommandFailure("the container of process \(process) \(Container.rootless)")
     }
-    let (follower, container) = (try FollowerLink(), try Container(joining: process))
+    let follower = try FollowerLink()
+    let container = try Container(joining: process)
     request.container = container.request(isOfProject: follower?.order.isOfProject == true)
     let address = try request.address.map(applicationAddress) ?? container.address
     request.address = "\(address)"

@@ -5,7 +5,7 @@ import Nodes
 import Primitives
 
 extension Command {
-  static let backup: Command = Command(
+  static let backup: Command = .init(
     "backup", .operate, scope: .cluster, operands: "FILE", summary: "write the cluster's state to a file",
     discussion: """
       The backup has every change that was acknowledged before the command began. If the node cannot confirm that with a

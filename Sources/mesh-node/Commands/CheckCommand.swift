@@ -45,7 +45,8 @@ extension Command {
   private static func checkNode(_ arguments: Arguments) throws -> [CheckResult] {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
-    let (firewalld, address) = (FirewalldChecks(), node.ipAddresses.first ?? .any)
+    let firewalld = FirewalldChecks()
+    let address = node.ipAddresses.first ?? .any
     var results =
       HostChecks.all(dataDirectory: file.dataDirectory(of: node))
       + FirewallChecks.all(ports: file.ports, firewalld: firewalld?.ofNode(at: address, file.ports)) + SavedFirewall.checks

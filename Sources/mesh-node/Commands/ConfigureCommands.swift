@@ -220,7 +220,8 @@ func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] 
 func findingLines(_ findings: [FindingInfo], isStyled: Bool = true) -> [String] {
   let files = Dictionary(findings.enumerated().map { ($1.file, $0) }) { first, _ in first }
   let sorted = findings.enumerated().sorted { a, b in
-    let (left, right) = (a.element, b.element)
+    let left = a.element
+    let right = b.element
     return (files[left.file] ?? 0, left.line, left.column, a.offset) < (
       files[right.file] ?? 0, right.line, right.column, b.offset
     )

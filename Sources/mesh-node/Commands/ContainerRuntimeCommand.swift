@@ -1,7 +1,7 @@
 import Glibc
 
 extension Command {
-  static let containerRuntime: Command = Command(
+  static let containerRuntime: Command = .init(
     "container-runtime", .workloads, scope: .node, operands: "SUBCOMMAND",
     summary: "capture containers before their first instruction",
     discussion: """

@@ -40,7 +40,8 @@ extension Command {
       throw UsageError("specify the request: [METHOD] URL, for example GET http://reviews:9080/reviews/0")
     }
     let gateway = try arguments.port("gateway")
-    let (from, caller) = (arguments.value("from"), arguments.value("as"))
+    let from = arguments.value("from")
+    let caller = arguments.value("as")
     guard (from == nil && caller == nil) != (gateway == nil) else {
       throw UsageError("specify the sender: --from WORKLOAD, --as WHO, or --gateway PORT")
     }

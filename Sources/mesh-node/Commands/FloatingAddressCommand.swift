@@ -4,7 +4,7 @@ import MeshObjects
 import Primitives
 
 extension Command {
-  static let floatingAddress: Command = Command(
+  static let floatingAddress: Command = .init(
     "floating-address", .workloads, scope: .cluster, operands: "SUBCOMMAND",
     summary: "let calls to an address of keepalived or Pacemaker follow its holder",
     discussion: """
@@ -27,7 +27,8 @@ extension Command {
     ],
     options: [.value("worker", "NODE", "a worker node that may hold it, as all control nodes may; repeatable")]
   ) { arguments in
-    let (client, format) = (try AdminClient(arguments), try arguments.format)
+    let client = try AdminClient(arguments)
+    let format = try arguments.format
     let status = try client.call(AdminAPI.status)
     var allowed = try client.floatingAddresses()
     if arguments.operands == ["list"] { return try list(allowed, holders: status.floatingAddresses ?? [:], as: format) }

@@ -62,7 +62,8 @@ extension WorkloadGrant {
     guard arguments.operands.count == 1, let user = arguments.operands.first else {
       throw UsageError("specify one user: mesh-node grant-user reviews --service reviews --service-account reviews")
     }
-    let (accounts, services) = (arguments.allValues("service-account"), arguments.allValues("service"))
+    let accounts = arguments.allValues("service-account")
+    let services = arguments.allValues("service")
     guard !services.isEmpty || arguments.flag("capture") else {
       throw UsageError("specify the service: --service NAME; for exec alone, give --capture instead")
     }
@@ -76,6 +77,7 @@ extension WorkloadGrant {
       guard let port = UInt16(text), port > 0 else { throw UsageError("--port is a number from 1 to 65535, not '\(text)'") }
       return port
     }
-    (capture, gateway) = (arguments.flag("capture"), arguments.flag("gateway"))
+    capture = arguments.flag("capture")
+    gateway = arguments.flag("gateway")
   }
 }

@@ -18,9 +18,11 @@ extension Command {
       .flag("undo", "turn the hardened mode off again"),
     ]
   ) { arguments in
-    let (hardens, opens) = (arguments.flag("yes"), arguments.flag("undo"))
+    let hardens = arguments.flag("yes")
+    let opens = arguments.flag("undo")
     if hardens, opens { throw UsageError("--yes hardens the cluster and --undo opens it; give one of them") }
-    let (client, format) = (try AdminClient(arguments), try arguments.format)
+    let client = try AdminClient(arguments)
+    let format = try arguments.format
     let route = hardens ? AdminAPI.harden : opens ? AdminAPI.undoHardening : AdminAPI.hardening
     let report = try client.call(route, timeout: .seconds(120))
     try show(report, as: format) { opens ? ["The cluster is not hardened."] : $0.lines }

@@ -118,7 +118,8 @@ private struct Kubeconfig {
         "--role is one of \(KubernetesAccessRequest.roles.joined(separator: ", ")), not '\(Terminal.clean(role))'")
     }
     guard arguments.value("server")?.hasPrefix("https://") != false else { throw UsageError("--server begins with https://") }
-    let (namespaces, isRenewal) = (arguments.allValues("namespace"), arguments.flag("credential"))
+    let namespaces = arguments.allValues("namespace")
+    let isRenewal = arguments.flag("credential")
     guard isRenewal ? namespaces.isEmpty : arguments.value("id") == nil else {
       throw UsageError("--id goes with --credential, and --namespace without it")
     }
@@ -129,7 +130,9 @@ private struct Kubeconfig {
       publicKey: Base64.encode(key.publicKey.der), user: arguments.value("user"), role: role,
       readsSecrets: arguments.flag("secrets"),
       lifetimeSeconds: lifetime.components.seconds, opensPort: !isRenewal)
-    (request.id, request.namespaces, request.force) = (arguments.value("id"), namespaces, arguments.flag("force"))
+    request.id = arguments.value("id")
+    request.namespaces = namespaces
+    request.force = arguments.flag("force")
     request.isEmbedded = isRenewal ? nil : isEmbedded
     request.needsRecord = arguments.flag("record")
     self.request = request
@@ -159,7 +162,8 @@ private struct Kubeconfig {
   }
 
   func text() throws -> String {
-    let (cluster, user) = (quoted(access.cluster), quoted("\(access.user)@\(access.cluster)"))
+    let cluster = quoted(access.cluster)
+    let user = quoted("\(access.user)@\(access.cluster)")
     return """
       \(Self.header)apiVersion: v1
       kind: Config

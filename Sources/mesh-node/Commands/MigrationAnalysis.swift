@@ -26,7 +26,8 @@ struct MigrationAnalysis {
     guard !paths.isEmpty, !arguments.flag("live") else {
       throw UsageError("--summary takes files, and no --live: mesh-node analyze --summary FOLDER")
     }
-    var (sources, bytes) = ([ConfigSource](), 0)
+    var sources = [ConfigSource]()
+    var bytes = 0
     for file in try paths.flatMap({ try $0 == "-" ? [$0] : ConfigSources.folder($0, true) }) {
       do {
         let source = try ConfigSources.source(file == "-" ? "standard input" : file, reading: file == "-" ? "/dev/stdin" : file)

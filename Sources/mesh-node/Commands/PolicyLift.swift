@@ -9,7 +9,9 @@ struct PolicyLift {
   let arguments: Arguments
 
   func run() throws -> ExitStatus {
-    let (client, format, isDryRun) = (try AdminClient(arguments), try arguments.format, arguments.flag("dry-run"))
+    let client = try AdminClient(arguments)
+    let format = try arguments.format
+    let isDryRun = arguments.flag("dry-run")
     let revision = try client.call(AdminAPI.status).revision
     let all = try client.objects("kind=AuthorizationPolicy,PeerAuthentication")
     func isChosen(_ object: StoredObjectInfo) -> Bool { arguments.namespaceFilter ?? object.namespace == object.namespace }

@@ -3,7 +3,7 @@ import MeshObjects
 import Primitives
 
 extension Command {
-  static let rollout: Command = Command(
+  static let rollout: Command = .init(
     "rollout", .traffic, scope: .cluster, summary: "run a canary release with automatic rollback",
     discussion: "Without a subcommand, it lists the releases.",
     subcommands: [
@@ -54,7 +54,8 @@ extension Command {
       .value("max-duration", "TIME", "the time within which 99 % of the responses must begin (default: no limit)"),
     ]
   ) { arguments in
-    let (verb, names) = (arguments.operands.first ?? "status", Array(arguments.operands.dropFirst()))
+    let verb = arguments.operands.first ?? "status"
+    let names = Array(arguments.operands.dropFirst())
     guard let allowed = rollout.subcommand(in: [verb])?.options, names.count == 1 || names.isEmpty && verb == "status" else {
       throw UsageError(
         "expected rollout start SERVICE --to VERSION, status [SERVICE], promote SERVICE, abort SERVICE or undo SERVICE")
@@ -142,7 +143,8 @@ private struct RolloutCommand {
       throw UsageError("specify the new version: rollout start \(name) --to v2")
     }
     var request = ReleaseRequest(namespace: namespace, service: name, to: version)
-    (request.from, request.force) = (arguments.value("from"), arguments.flag("force") ? true : nil)
+    request.from = arguments.value("from")
+    request.force = arguments.flag("force") ? true : nil
     request.minWorkloads = try arguments.number("min-workloads", in: 1...UInt64(CanaryCapacity.range.upperBound))
     request.intervalSeconds = try time("interval", least: .seconds(10), "10s").map { UInt64($0.inSeconds) }
     request.durationMilliseconds = try time("max-duration", least: .milliseconds(1), "1ms").map { UInt64($0.inMilliseconds) }
@@ -159,7 +161,9 @@ private struct RolloutCommand {
 
   func end(_ name: String, _ verb: String) throws -> ExitStatus {
     var request = ReleaseName(namespace: namespace, name: name)
-    (request.to, request.force, request.undo) = (arguments.value("to"), arguments.flag("force"), verb == "undo")
+    request.to = arguments.value("to")
+    request.force = arguments.flag("force")
+    request.undo = verb == "undo"
     // A node before 0.3.0 would not look at the version.
     if let version = request.to { _ = try release(name, of: version) }
     let reply = try client.call(
@@ -186,12 +190,17 @@ private struct RolloutCommand {
   /// Progress goes to standard error, so that `-o json` prints one document.
   private func follow(_ first: ReleaseInfo) async throws -> ReleaseInfo {
     let started = ContinuousClock.now
-    var (last, heard, shown) = (first, started, "")
+    var last = first
+    var heard = started
+    var shown = ""
     if first.isUnderWay { for line in first.noteLines { Terminal.errorLine(line) } }
     while last.isUnderWay, timeout == .zero || started.duration(to: .now) < timeout {
       if exchange(&shown, with: last.headline) != shown { Terminal.errorLine(Terminal.clean(shown)) }
       try await Task.sleep(for: .seconds(1))
-      do { (last, heard) = (try release(first.service), .now) } catch {
+      do {
+        last = try release(first.service)
+        heard = .now
+      } catch {
         if (error as? AdminFailure)?.code == .notFound || heard.duration(to: .now) > Self.absenceMax { throw error }
       }
       guard last.canary?.selector == first.canary?.selector else {

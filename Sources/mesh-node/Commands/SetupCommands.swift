@@ -107,8 +107,9 @@ extension Command {
     if fileExists(InstalledNode.clusterFile) {
       try joining.check(ClusterFile(readingFile: InstalledNode.clusterFile), name: arguments.value("node"))
     } else {
-      let (name, second) = (try nodeName(arguments), arguments.value("second-address"))
-      let own: OwnAddress = try OwnAddress(joining: joining.token, arguments)
+      let name = try nodeName(arguments)
+      let second = arguments.value("second-address")
+      let own = try OwnAddress(joining: joining.token, arguments)
       try joining.checkIsFree(name, for: own.address)
       text = ClusterFile.text(
         joining: joining.token, as: name, address: own.address, secondAddress: second,

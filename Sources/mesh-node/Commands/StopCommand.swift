@@ -6,7 +6,7 @@ import Nodes
 import Primitives
 
 extension Command {
-  static let stop: Command = Command(
+  static let stop: Command = .init(
     "stop", .run, scope: .node, operands: "[NODE]", summary: "shut a node down; it stays a member of the cluster",
     discussion: """
       Sends the node SIGTERM and waits until its process has ended. The node withdraws its workloads, lets running requests
@@ -44,7 +44,8 @@ private struct StopCommand {
     client = AdminClient(of: node, in: file)
     lock = NodeLock(of: node, in: file)
     isInstalled = file.path == InstalledNode.clusterFile && node == file.nodeOfThisHost && Systemctl.isRunning
-    (format, timeout) = (try arguments.format, try arguments.duration("timeout") ?? .seconds(120))
+    format = try arguments.format
+    timeout = try arguments.duration("timeout") ?? .seconds(120)
   }
 
   func run() async throws -> ExitStatus {
@@ -82,7 +83,8 @@ private struct StopCommand {
   }
 
   private func end(_ id: pid_t) async throws {
-    let (watched, deadline) = (WatchedProcess(id), ContinuousClock.now + timeout)
+    let watched = WatchedProcess(id)
+    let deadline = ContinuousClock.now + timeout
     guard kill(id, SIGTERM) == 0 || errno == ESRCH else { throw forbidden }
     // A process that SIGSTOP has frozen handles no signal.
     kill(id, SIGCONT)

@@ -62,7 +62,8 @@ struct TrafficSelection {
       if !["svc", "service", "services"].contains(kind) { namespace = kind }
       service = String(word[word.index(after: slash)...])
     }
-    (self.namespace, self.service) = (namespace, service)
+    self.namespace = namespace
+    self.service = service
   }
 
   private func isWanted(_ itsNamespace: String, _ name: String) -> Bool {
@@ -116,7 +117,8 @@ private func topLines(_ info: TrafficInfo) -> [String] {
 /// A cause with its remedy, and below it the first of its consequences.
 private func problemLines(_ problem: ProblemInfo) -> [String] {
   let remedy = problem.remedy.map { "; \($0)" } ?? ""
-  let (shown, all) = (3, problem.consequences ?? [])
+  let shown = 3
+  let all = problem.consequences ?? []
   return ["\(Terminal.state(problem.level)): \(Terminal.clean(problem.message + remedy)) (since \(problem.since))"]
     + all.prefix(shown).map { "  as a result: \(Terminal.clean($0.message))" }
     + (all.count > shown ? ["  and \(all.count - shown) more, which -o json lists"] : [])

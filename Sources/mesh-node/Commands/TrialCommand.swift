@@ -29,7 +29,8 @@ extension Command {
     ],
     options: [.flag("wait", "follow the trial until it ends")]
   ) { arguments in
-    let (client, format) = (try AdminClient(arguments), try arguments.format)
+    let client = try AdminClient(arguments)
+    let format = try arguments.format
     switch arguments.operands {
     case [], ["status"]:
       guard let last = try client.call(AdminAPI.trials).last else {

@@ -45,7 +45,8 @@ struct Completer {
   ///   - earlier: the words between the program's name and that one.
   func candidates(for current: String, after earlier: [String]) -> Candidates {
     let line = TypedLine(earlier, commands: commands)
-    var (prefix, candidates) = ("", Candidates())
+    var prefix = ""
+    var candidates = Candidates()
     if line.optionAwaitingValue == nil, !line.isPastOptions, current.hasPrefix("-"), let equals = current.firstIndex(of: "=") {
       prefix = String(current[...equals])
       if let option = line.option(spelled: String(current[..<equals])) { candidates = line.values(of: option) }

@@ -26,7 +26,8 @@ struct BookinfoCleanUp {
       let stored: MeshObject? = try? MeshObject.decode(canonical: Array(info.json.utf8))
       return stored.map(content).map(known.contains) == true ? nil : key
     }
-    (keys, foreign) = (named, Set(others))
+    keys = named
+    foreign = Set(others)
   }
 
   /// - Parameter folder: where Bookinfo's files are, if anywhere.

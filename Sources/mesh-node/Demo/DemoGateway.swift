@@ -7,7 +7,7 @@ struct DemoGateway {
   static let name: String = "bookstore-entrance"
   static let standardPort: UInt16 = 8080
   /// Above anything that a node stores.
-  private static let limits: JSONValue.Limits = JSONValue.Limits(bytes: 16 << 20, depth: 128, values: 1 << 20)
+  private static let limits: JSONValue.Limits = .init(bytes: 16 << 20, depth: 128, values: 1 << 20)
 
   /// As the cluster has it; nil: it has none.
   private let stored: JSONValue?

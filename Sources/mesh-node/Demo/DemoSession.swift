@@ -9,7 +9,7 @@ final class DemoSession {
   private let demo: DemoCluster
   private let options: DemoOptions
   private var screen: DemoScreen
-  private var failover: FailoverWatch = FailoverWatch()
+  private var failover: FailoverWatch = .init()
   private var traffic: TrafficGenerator?
   private var members: [MemberInfo] = []
   /// The node that answered last. It is asked first, so that a node that hangs delays only one look.
@@ -86,7 +86,8 @@ final class DemoSession {
     ) {
       ($0, try $0.call(AdminAPI.members, timeout: .seconds(1)), try $0.call(AdminAPI.roles, timeout: .seconds(1)))
     }
-    (client, members) = (answer?.client, answer?.members ?? [])
+    client = answer?.client
+    members = answer?.members ?? []
     return answer?.roles ?? []
   }
 

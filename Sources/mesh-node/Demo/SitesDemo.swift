@@ -86,7 +86,7 @@ struct SitesDemo {
       }
     }
     introduce()
-    let traffic: TrafficGenerator = TrafficGenerator(
+    let traffic = TrafficGenerator(
       gateways: east.plan.gateways.map { ($0.address, east.plan.gatewayPort) }, rate: options.rate, clients: 4)
     defer { traffic.stop() }
     var shownAt: ContinuousClock.Instant = .now
@@ -117,7 +117,7 @@ struct SitesDemo {
     else { return false }
     try DemoGateway(asking: inviting).move(to: east.plan.gatewayPort)
     if try joining.call(AdminAPI.sites).sites.isEmpty {
-      let invitation: SiteInvitation = SiteInvitation(name: west.plan.file.cluster.string, ttlSeconds: 3600, guestExports: nil)
+      let invitation = SiteInvitation(name: west.plan.file.cluster.string, ttlSeconds: 3600, guestExports: nil)
       let token: String = try inviting.call(AdminAPI.inviteSite, invitation, timeout: .seconds(30)).token
       _ = try joining.call(AdminAPI.joinSite, SiteJoinRequest(token: token), timeout: .seconds(60))
     }
@@ -128,7 +128,7 @@ struct SitesDemo {
   }
 
   private func introduce() {
-    var table: Table = Table("SITE", "PROCESS", "PID")
+    var table = Table("SITE", "PROCESS", "PID")
     for site in [east, west] {
       for child in site.children {
         table.row(site.plan.file.cluster.string, child.name, child.process.map { "\($0.pid)" } ?? "-")

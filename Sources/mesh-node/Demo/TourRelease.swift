@@ -4,7 +4,8 @@ import Primitives
 
 extension Tour {
   func releaseFailingReviews() throws {
-    let (version, node) = ("v-failing", demo.plan.nodes[1])
+    let version = "v-failing"
+    let node = demo.plan.nodes[1]
     try demo.add(
       DemoPlan.Workload(service: "reviews", version: version, node: node.name.string, address: node.address, port: 9086))
     let client = try client()

@@ -24,7 +24,7 @@ final class TrafficGenerator: Sendable {
 
   private struct State {
     var samples: [Sample] = []
-    var counts: Counts = Counts()
+    var counts: Counts = .init()
     var stopping = false
   }
   private let state = Mutex(State())

@@ -83,7 +83,7 @@ struct CertificateOrders {
 
   /// By the name of each host whose order has failed, the present time in milliseconds.
   func attempts() throws -> [String: Int64] {
-    let now: Int64 = Int64(Date.now.timeIntervalSince1970 * 1000)
+    let now = Int64(Date.now.timeIntervalSince1970 * 1000)
     var attempts: [String: Int64] = [:]
     for report in try reports() where !report.ready && (report.failures > 0 || report.problem != nil) {
       for name in report.names { attempts[name] = now }

@@ -73,11 +73,14 @@ private struct ExposeCommand {
       throw UsageError("--redirect-from needs one other host to redirect to, and no wildcard")
     }
     try CertificateOrders.validate(arguments)
-    let (options, path, namespace) = (
-      try HostOptions(arguments), try ExposeOperands.path(arguments), arguments.value("namespace") ?? "default"
-    )
+    let options = try HostOptions(arguments)
+    let path = try ExposeOperands.path(arguments)
+    let namespace = arguments.value("namespace") ?? "default"
     let written = (plain: try arguments.port("http-port"), secure: try arguments.port("https-port"))
-    (self.arguments, format, hosts, client) = (arguments, try arguments.format, served + second, try AdminClient(arguments))
+    self.arguments = arguments
+    format = try arguments.format
+    hosts = served + second
+    client = try AdminClient(arguments)
 
     let objects = try ExposureState(asking: client).objects
     let present = ExposedHost.all(among: objects).filter { $0.namespace == namespace && (served + second).contains($0.host) }
@@ -97,11 +100,15 @@ private struct ExposeCommand {
     orders = CertificateOrders(
       arguments: arguments, client: client, namespace: Exposure.certificateNamespace(for: namespace, isIstio: isIstio),
       names: hosts.map(Exposure.name))
-    let (new, target) = (try orders.newIssuer(), try ExposeOperands.target(service, in: namespace, arguments, client))
+    let new = try orders.newIssuer()
+    let target = try ExposeOperands.target(service, in: namespace, arguments, client)
     let issuerKey = try new?.key ?? orders.issuer(movingFrom: Exposure.certificateNamespace(for: namespace, isIstio: !isIstio))
     var exposure = Exposure(namespace: namespace, service: target.name, port: target.port, issuer: issuerKey)
     (exposure.plainPort, exposure.securePort) = ports
-    (exposure.kind, exposure.path, exposure.options, exposure.isIstio) = (target.kind, path, options, isIstio)
+    exposure.kind = target.kind
+    exposure.path = path
+    exposure.options = options
+    exposure.isIstio = isIstio
     exposure.addresses = arguments.allValues("address")
     var variants: [String: Exposure] = [:]
     for host in hosts {
@@ -110,12 +117,18 @@ private struct ExposeCommand {
         own.addresses = ExposedHost.moving(ExposureCheck.addresses(of: host), among: objects)
       }
       if second.contains(host) {
-        (own.service, own.kind, own.path, own.options) = (served[0], .redirect, nil, HostOptions())
+        own.service = served[0]
+        own.kind = .redirect
+        own.path = nil
+        own.options = HostOptions()
         own.options.hsts = options.hsts
       }
       variants[host] = own
     }
-    (self.exposure, self.variants, targetExists, issuer) = (exposure, variants, target.exists, new?.document)
+    self.exposure = exposure
+    self.variants = variants
+    targetExists = target.exists
+    issuer = new?.document
     attempts = arguments.flag("no-wait") ? [:] : try orders.attempts()
   }
 

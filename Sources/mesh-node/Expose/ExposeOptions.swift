@@ -57,9 +57,15 @@ extension HostOptions {
       }
       removed.insert(name)
     }
-    (provider, clientID, scopes) = (arguments.value("login"), arguments.value("client-id"), try list("scope"))
-    (users, groups, sources) = (try list("allow-user"), try list("allow-group"), try list("allow-from"))
-    (hsts, compresses, stripsPath) = (arguments.flag("hsts"), arguments.flag("compress"), arguments.flag("strip-path"))
+    provider = arguments.value("login")
+    clientID = arguments.value("client-id")
+    scopes = try list("scope")
+    users = try list("allow-user")
+    groups = try list("allow-group")
+    sources = try list("allow-from")
+    hsts = arguments.flag("hsts")
+    compresses = arguments.flag("compress")
+    stripsPath = arguments.flag("strip-path")
     if let provider, (try? HTTPURL(parsing: provider)) == nil {
       throw UsageError("--login is the provider's issuer, such as https://accounts.google.com, not '\(provider)'")
     }
@@ -75,7 +81,8 @@ extension HostOptions {
     isForWholeHost = arguments.flag("whole-host")
     bodyBytes = try arguments.value("max-body").map { try Self.size($0) }
     rate = try arguments.value("rate-limit").map { try Self.rate($0) }
-    (clientSecret, passwords) = (try file("client-secret"), try file("passwords"))
+    clientSecret = try file("client-secret")
+    passwords = try file("passwords")
   }
 
   /// `1m` is 1 MiB as in nginx, and `1MB` a million bytes as in Caddy.

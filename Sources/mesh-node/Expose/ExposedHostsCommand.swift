@@ -38,19 +38,22 @@ struct ExposedHostsCommand {
   func remove() async throws -> ExitStatus {
     guard !arguments.operands.isEmpty else { throw UsageError("specify the host: mesh-node expose --remove shop.example") }
     try refuseOptions(beside: "remove", but: ["namespace", "path", "dry-run"])
-    let (hosts, path) = (try arguments.operands.map { try ExposeOperands.host($0) }, try ExposeOperands.path(arguments))
+    let hosts = try arguments.operands.map { try ExposeOperands.host($0) }
+    let path = try ExposeOperands.path(arguments)
     guard path != nil || arguments.value("path") == nil else { throw UsageError("--path / is the whole host; leave it out") }
-    let (client, namespace, isDryRun) = (
-      try AdminClient(arguments), arguments.value("namespace") ?? "default", arguments.flag("dry-run")
-    )
-    var (unused, remarks): ([ObjectKey], [String]) = ([], [])
+    let client = try AdminClient(arguments)
+    let namespace = arguments.value("namespace") ?? "default"
+    let isDryRun = arguments.flag("dry-run")
+    var unused: [ObjectKey] = []
+    var remarks: [String] = []
     let report = try await client.atOneRevision { revision -> ApplyReport in
       let removal = ExposureRemoval(of: hosts, path: path, in: namespace, among: try ExposureState(asking: client).objects)
       guard removal.refusals.isEmpty else {
         throw CommandFailure((removal.refusals + ["nothing was changed"]).joined(separator: "\n"))
       }
       guard path != nil else { return try client.delete(removal.deleted, at: revision, dryRun: isDryRun) }
-      (unused, remarks) = (removal.deleted, removal.remarks)
+      unused = removal.deleted
+      remarks = removal.remarks
       let sources = removal.written.map { ConfigSource(name: "expose", text: $0) }
       return try client.apply(sources, in: namespace, at: revision, isDryRun: isDryRun, within: .seconds(30))
     }

@@ -6,7 +6,7 @@ import Nodes
 import Primitives
 
 extension Command {
-  static let keepCertificate: Command = Command(
+  static let keepCertificate: Command = .init(
     "keep-certificate", .security, scope: .cluster, mainOptions: "--directory DIRECTORY", operands: "HOST ...",
     summary: "keep an ACME certificate in files, and run a command after each renewal",
     discussion: """
@@ -51,7 +51,8 @@ private struct KeepCertificateCommand {
     orders = CertificateOrders(
       arguments: arguments, client: try AdminClient(arguments), namespace: arguments.value("namespace") ?? "default",
       names: [name])
-    (self.arguments, directory) = (arguments, written)
+    self.arguments = arguments
+    directory = written
   }
 
   func run() async throws -> ExitStatus {
@@ -83,7 +84,8 @@ private struct KeepCertificateCommand {
 
   /// Leaves the Certificate as it is, with its edits, unless it has failed or gets another issuer.
   private func order() throws {
-    let (new, attempt) = (try orders.newIssuer(), try orders.attempts().values.first)
+    let new = try orders.newIssuer()
+    let attempt = try orders.attempts().values.first
     let issuer = try new?.key ?? orders.issuer()
     guard try orders.reports().first?.issuer != issuer || attempt != nil else { return }
     let certificate = Exposure.certificate(name, in: orders.namespace, for: hosts, by: issuer, retrying: attempt)

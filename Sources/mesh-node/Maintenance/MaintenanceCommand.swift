@@ -3,7 +3,7 @@ import Nodes
 import Primitives
 
 extension Command {
-  static let maintenance: Command = Command(
+  static let maintenance: Command = .init(
     "maintenance", .operate, scope: .node, operands: "SUBCOMMAND", summary: "take this host out of service, or bring it back",
     discussion: """
       A node that stops cuts its running applications off from their peers. These commands keep the order that a database

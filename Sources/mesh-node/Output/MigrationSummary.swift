@@ -51,7 +51,9 @@ struct MigrationSummary {
   }
 
   private var conclusion: [String] {
-    let (inForce, served, unrendered) = (verdict.count(.inForce), verdict.served, verdict.count(.notRendered))
+    let inForce = verdict.count(.inForce)
+    let served = verdict.served
+    let unrendered = verdict.count(.notRendered)
     var lines = [
       served == 0
         ? "Istio would serve none of these objects as they are."

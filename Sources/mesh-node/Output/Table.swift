@@ -26,7 +26,8 @@ struct Table {
     let count =
       (columnsMin...heads.count).last { count in widths.prefix(count).reduce(0, +) + gap * (count - 1) <= width } ?? columnsMin
     var table = Table(columns: Array(heads.prefix(count)), states: stateColumns)
-    (table.rows, table.gap) = (rows.map { Array($0.prefix(count)) }, gap)
+    table.rows = rows.map { Array($0.prefix(count)) }
+    table.gap = gap
     return table
   }
 

@@ -5,7 +5,7 @@ import Primitives
 extension Command {
   private static let secretOptions: [String] = ["namespace", "replace", "dry-run", "wait", "timeout"]
 
-  static let secret: Command = Command(
+  static let secret: Command = .init(
     "secret", .security, scope: .cluster, operands: "SUBCOMMAND", summary: "create a Secret from files or literal values",
     discussion:
       "List Secrets with mesh-node get secrets, and remove one with mesh-node delete secret NAME. Values are never printed.",
@@ -52,7 +52,8 @@ extension Command {
     for option in secret.options where arguments.value(option.name) != nil && !subcommand.options.contains(option.name) {
       throw UsageError("'secret \(subcommand.name)' has no option --\(option.name)")
     }
-    let (name, namespace) = (arguments.operands[2], arguments.value("namespace") ?? "default")
+    let name = arguments.operands[2]
+    let namespace = arguments.value("namespace") ?? "default"
     let timeout = try arguments.duration("timeout") ?? .seconds(10)
     let values = arguments.operands[1] == "tls" ? try SecretValues(tls: arguments) : try SecretValues(generic: arguments)
     let client = try AdminClient(arguments)

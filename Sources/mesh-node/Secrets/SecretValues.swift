@@ -17,7 +17,8 @@ struct SecretValues {
       throw UsageError("specify the certificate and its key: --cert FILE --key FILE")
     }
     type = Secret.tlsType
-    let (chainFile, keyFile) = (try Self.read(chainPath), try Self.read(keyPath))
+    let chainFile = try Self.read(chainPath)
+    let keyFile = try Self.read(keyPath)
     let (chain, key): ([Certificate], PrivateKey)
     do { chain = try Certificate.parse(pem: chainFile) } catch {
       throw CommandFailure("\(chainPath): \(error); --cert takes certificates in PEM format (BEGIN CERTIFICATE)")

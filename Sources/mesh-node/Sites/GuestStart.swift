@@ -21,7 +21,7 @@ struct GuestStart {
   /// Nil where the file is there, and this guest's.
   private func clusterFile(at path: String, _ arguments: Arguments, isInstalled: Bool) throws -> String? {
     guard !fileExists(path) else {
-      let file: ClusterFile = try ClusterFile(readingFile: path)
+      let file = try ClusterFile(readingFile: path)
       if file.cluster == token.invited, file.trustDomain == token.guestDomain { return nil }
       throw CommandFailure(
         "the token is for the guest \(token.invited), and \(path) is of cluster '\(file.cluster)'; a guest begins in a folder without one, or takes a token for its own name"
@@ -39,10 +39,10 @@ struct GuestStart {
 
   /// `join`: with the package's service.
   func install(_ arguments: Arguments) async throws -> ExitStatus {
-    let service: SystemService = try SystemService(arguments)
+    let service = try SystemService(arguments)
     let text: String? = try clusterFile(at: InstalledNode.clusterFile, arguments, isInstalled: true)
     let status: NodeStatus = try await service.setUp(clusterFile: text) { $0.ready }.status
-    let file: ClusterFile = try ClusterFile(readingFile: InstalledNode.clusterFile)
+    let file = try ClusterFile(readingFile: InstalledNode.clusterFile)
     _ = try AdminClient(of: file.nodeOfThisHost, in: file).call(
       AdminAPI.joinSite, SiteJoinRequest(token: token.text), timeout: .seconds(90))
     try show(status, as: arguments.format) { _ in
@@ -55,7 +55,7 @@ struct GuestStart {
   func prepare(_ arguments: Arguments) throws {
     let path: String = ClusterFile.path(arguments)
     if let text = try clusterFile(at: path, arguments, isInstalled: false) {
-      let file: ClusterFile = try ClusterFile(parsing: Array(text.utf8), path: path)
+      let file = try ClusterFile(parsing: Array(text.utf8), path: path)
       if !fileExists(file.joinSecretPath) { try JoinSecret.create(at: file.joinSecretPath) }
       try replaceFile(path, with: Array(text.utf8), mode: 0o644)
       Terminal.line("wrote \(path); once it has joined, starts need no token: mesh-node start")

@@ -2,7 +2,7 @@ import Admin
 import Primitives
 
 extension Command {
-  static let site: Command = Command(
+  static let site: Command = .init(
     "site", .traffic, scope: .cluster, operands: "SUBCOMMAND", summary: "connect this cluster to another cluster or to a guest",
     discussion: """
       A site can call only those services of another site that have a ServiceExport. It calls them as
@@ -48,10 +48,11 @@ extension Command {
     ]
   ) { arguments in
     if arguments.operands == ["list"] { return try await sites.run(arguments) }
-    let usage: UsageError = UsageError(
+    let usage = UsageError(
       "expected site list, invite NAME, join TOKEN, dial NAME HOST:PORT, remove NAME or domain NAME")
     guard arguments.operands.count == (arguments.operands.first == "dial" ? 3 : 2) else { throw usage }
-    let (verb, operand): (String, String) = (arguments.operands[0], arguments.operands[1])
+    let verb = arguments.operands[0]
+    let operand = arguments.operands[1]
     guard verb == "invite" || !arguments.flag("guest") && arguments.value("ttl") == nil,
       arguments.flag("guest") || arguments.value("may-export") == nil
     else { throw UsageError("--ttl and --guest go with site invite, and --may-export with --guest") }
@@ -59,10 +60,10 @@ extension Command {
     switch verb {
     case "invite": return try invite(operand, arguments)
     case "join":
-      let request: SiteJoinRequest = SiteJoinRequest(token: try TokenArgument.text(operand))
+      let request = SiteJoinRequest(token: try TokenArgument.text(operand))
       reply = try AdminClient(arguments).call(AdminAPI.joinSite, request, timeout: .seconds(90))
     case "dial":
-      let request: SiteDialRequest = SiteDialRequest(name: operand, address: arguments.operands[2])
+      let request = SiteDialRequest(name: operand, address: arguments.operands[2])
       reply = try AdminClient(arguments).call(AdminAPI.dialSite, request, timeout: .seconds(90))
     case "remove":
       reply = try AdminClient(arguments).call(AdminAPI.removeSite, NameRequest(name: operand), timeout: .seconds(30))
@@ -75,7 +76,7 @@ extension Command {
 
   private static func invite(_ name: String, _ arguments: Arguments) throws -> ExitStatus {
     let isGuest: Bool = arguments.flag("guest")
-    let request: SiteInvitation = SiteInvitation(
+    let request = SiteInvitation(
       name: name, ttlSeconds: UInt64(max(0, try arguments.duration("ttl")?.inSeconds ?? 3600)),
       guestExports: isGuest ? arguments.allValues("may-export") : nil)
     let reply = try AdminClient(arguments).call(AdminAPI.inviteSite, request, timeout: .seconds(60))
@@ -90,7 +91,7 @@ extension Command {
     return .done
   }
 
-  static let sites: Command = Command(
+  static let sites: Command = .init(
     "sites", .inspect, scope: .cluster, summary: "list the other sites that this cluster is connected to",
     discussion: """
       Shows each site's state, its round-trip time, how recent its updates are, and the services that are exported in both
@@ -105,8 +106,8 @@ extension Command {
 
 func siteLines(_ info: SitesInfo) -> [String] {
   let borders: [String] = info.borders.map { "\($0.node) (\($0.isLive ? $0.address ?? "dials" : "down"))" }
-  var sites: Table = Table("SITE", "KIND", "TRUST DOMAIN", "STATE", "ROUND TRIP", "UPDATES", "VIA", states: [3])
-  var services: Table = Table("SERVICE", "EXPORTED BY", "HEALTHY")
+  var sites = Table("SITE", "KIND", "TRUST DOMAIN", "STATE", "ROUND TRIP", "UPDATES", "VIA", states: [3])
+  var services = Table("SERVICE", "EXPORTED BY", "HEALTHY")
   for service in info.exports { services.row(service.name, "this site", "\(service.healthy)/\(service.workloads)") }
   for site in info.sites {
     sites.row(

@@ -44,7 +44,8 @@ extension HTTP2Session {
     }
     let stream = open(lastStream == 0 ? 1 : lastStream + 2)
     stream.owner = owner
-    (stream.state.method, stream.state.isAnnounced) = (head.method, true)
+    stream.state.method = head.method
+    stream.state.isAnnounced = true
     if head.wantsUpgrade, let name = head.headers.value(.upgrade) { stream.upgrade = head.headers.copy(name) }
     queue.add(request: head, stream: stream.id, ends: ends)
     headQueued(stream, ends: ends)

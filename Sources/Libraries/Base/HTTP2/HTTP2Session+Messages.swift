@@ -22,16 +22,21 @@ extension HTTP2Session {
     switch try messages.read(block, into: stream, as: role, ends: ends) {
     case .request:
       guard allowsExtendedConnect || !stream.state.isExtendedConnect else { return try refuse(stream, .protocolError) }
-      (stream.state.hasFinalHead, stream.state.isAnnounced, stream.state.hasEnded) = (true, true, ends)
+      stream.state.hasFinalHead = true
+      stream.state.isAnnounced = true
+      stream.state.hasEnded = ends
       controlFrames.give(Self.controlFramesPerWork)
       events?.requestArrived(stream, ends: ends, on: self)
     case .badRequest(let error):
-      (stream.state.hasFinalHead, stream.state.isAnnounced, stream.state.hasEnded) = (true, true, ends)
+      stream.state.hasFinalHead = true
+      stream.state.isAnnounced = true
+      stream.state.hasEnded = ends
       stream.state.refusal = error
       events?.requestRefused(stream, error: error, on: self)
     case .response:
       if stream.response.isInterim { try chargeControlFrame() }
-      (stream.state.hasFinalHead, stream.state.hasEnded) = (!stream.response.isInterim, ends)
+      stream.state.hasFinalHead = !stream.response.isInterim
+      stream.state.hasEnded = ends
       events?.responseArrived(stream, ends: ends, on: self)
       if ends { peerEnded(stream) }
     case .trailers: try endMessage(of: stream, hasTrailers: true)
@@ -85,7 +90,8 @@ extension HTTP2Session {
     try require(wasOpened(head.stream))
     if role == .server { try peerStreams.take(head) }
     try require(window.take(head.length, of: connectionWindowSize), else: .flowControlError)
-    let (bodyLength, padding) = (reader.bodyLength, head.length - reader.bodyLength)
+    let bodyLength = reader.bodyLength
+    let padding = head.length - reader.bodyLength
     if bodyLength == 0, padding > 0 || !head.has(.endStream) { try chargeControlFrame() }
     if padding > 0 { releaseConnectionWindow(padding) }
     guard let stream else { return }

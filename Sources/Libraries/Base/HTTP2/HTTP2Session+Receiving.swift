@@ -9,7 +9,8 @@ extension HTTP2Session {
   public func receive(_ input: UnsafeBufferPointer<UInt8>, now: Instant) throws(HTTP2Error) {
     if let failure { throw failure }
     guard !isBusy else { return }
-    (self.now, isBusy) = (now, true)
+    self.now = now
+    isBusy = true
     do throws(HTTP2Error) { try read(input) } catch { fail(error) }
     endWork()
     if let failure, !isLost { throw failure }

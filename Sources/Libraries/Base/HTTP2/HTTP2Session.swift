@@ -43,7 +43,7 @@ public final class HTTP2Session {
   /// Inside `receive` or `send`, whose events must not call either again.
   var isBusy: Bool = false
   private(set) var isLost: Bool = false
-  var streams: StreamTable = StreamTable()
+  var streams: StreamTable = .init()
   /// The last stream that was opened, by either side.
   var lastStream: Int32 = 0
   var shutdown: Shutdown = .none
@@ -51,27 +51,27 @@ public final class HTTP2Session {
   // Receiving.
   var reader: FrameReader
   var messages: MessageReader
-  var peer: PeerSettings = PeerSettings()
-  var peerStreams: PeerStreams = PeerStreams()
+  var peer: PeerSettings = .init()
+  var peerStreams: PeerStreams = .init()
   /// From the peer's GOAWAY: it has not processed the streams above this one.
   var peerLastStream: Int32?
-  var window: ReceiveWindow = ReceiveWindow()
+  var window: ReceiveWindow = .init()
   var settingsAreAcknowledged: Bool = false
   var refusedStreams: Int = 0
   var resets: FloodBudget
   var controlFrames: FloodBudget
 
   // Sending.
-  var queue: FrameQueue = FrameQueue()
+  var queue: FrameQueue = .init()
   /// The streams whose last frame, or whose reset, is in `queue`. They stay open until it has left, so that a peer which does
   /// not read cannot make the queue grow.
   var ending: [(id: Int32, isReset: Bool)] = []
   /// Streams to be reset after what was written on them.
   var cutStreams: [(id: Int32, code: HTTP2Code)] = []
-  var turns: SendTurns = SendTurns()
+  var turns: SendTurns = .init()
   var sendWindow: Int = ReceiveWindow.initialSize
   /// Used only with `HTTP2Limits.limitsFlight`.
-  var flight: FlightWindow = FlightWindow()
+  var flight: FlightWindow = .init()
   /// Client: the last stream whose request has left the session.
   var lastSentStream: Int32 = 0
   var lastGoAwayIsWritten: Bool = false
@@ -81,7 +81,9 @@ public final class HTTP2Session {
     _ role: HTTP2Role, limits: HTTP2Limits = HTTP2Limits(), options: RequestParser.Options = RequestParser.Options(),
     allowsExtendedConnect: Bool = true
   ) {
-    (self.role, self.limits, self.allowsExtendedConnect) = (role, limits, allowsExtendedConnect)
+    self.role = role
+    self.limits = limits
+    self.allowsExtendedConnect = allowsExtendedConnect
     reader = FrameReader(role)
     messages = MessageReader(options: options, limits: limits)
     resets = FloodBudget(burst: limits.resetBurst, perSecond: limits.resetsPerSecond)
@@ -130,7 +132,8 @@ public final class HTTP2Session {
   /// If an event calls it, the streams are told when `receive` or `send` returns.
   public func connectionLost() {
     fail(HTTP2Error(.connectionLost, code: .internalError))
-    (isLost, lastGoAwayIsWritten) = (true, true)
+    isLost = true
+    lastGoAwayIsWritten = true
     guard !isBusy else { return }
     for stream in streams.all.reversed() { close(stream, code: failure?.code ?? .internalError) }
     events = nil

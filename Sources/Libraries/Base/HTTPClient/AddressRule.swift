@@ -14,20 +14,23 @@ public struct AddressRule: Sendable {
 
   private var refused: [Refused]
   private let exceptions: Set<String>
-  private var nodes: Nodes = Nodes()
+  private var nodes: Nodes = .init()
 
   private typealias Refused = (block: AddressBlock, name: String)
 
   /// Every address: for those that the node's own people have written.
   public static let anywhere = AddressRule(refused: [], exceptions: [])
 
-  private init(refused: [Refused], exceptions: Set<String>) { (self.refused, self.exceptions) = (refused, exceptions) }
+  private init(refused: [Refused], exceptions: Set<String>) {
+    self.refused = refused
+    self.exceptions = exceptions
+  }
 
   /// No `InwardAddress`, and none of these nodes.
   ///
   /// - Parameter exceptions: hosts, as URLs name them, that may be wherever they are.
   package static func outward(exceptions: Set<String> = [], avoiding nodes: Nodes = Nodes()) -> AddressRule {
-    var rule: AddressRule = AddressRule(refused: groups, exceptions: Set(exceptions.map { $0.lowercased() }))
+    var rule = AddressRule(refused: groups, exceptions: Set(exceptions.map { $0.lowercased() }))
     rule.nodes = nodes
     return rule
   }

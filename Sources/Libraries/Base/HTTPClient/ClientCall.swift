@@ -182,7 +182,8 @@ final class ClientCall: EventHandler {
     }
     guard let request = tunnelled else { return settle(.success(response)) }
     guard (200..<300).contains(response.status) else { return fail("it answered CONNECT with \(response.status)") }
-    (exchange, tunnelled) = (request, nil)
+    exchange = request
+    tunnelled = nil
     ready(.writable)
   }
 

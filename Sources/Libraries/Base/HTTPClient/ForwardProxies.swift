@@ -36,7 +36,8 @@ public struct ForwardProxies: Sendable {
     func value(_ name: String) -> String? { [name, name.lowercased()].compactMap(environment).first { !$0.isEmpty } }
     let written = ["HTTPS_PROXY", "HTTP_PROXY"].map { (name: $0, text: value($0)) }
     let proxies = written.map { $0.text.flatMap(ForwardProxy.init) }
-    (secure, plain) = (proxies[0], proxies[1])
+    secure = proxies[0]
+    plain = proxies[1]
     // The text may hold a password.
     for (variable, proxy) in zip(written, proxies) where variable.text != nil && proxy == nil {
       problems.append("\(variable.name) is ignored; write it as http://[USER:PASSWORD@]HOST:PORT")

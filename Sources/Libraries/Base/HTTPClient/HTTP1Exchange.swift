@@ -51,7 +51,9 @@ package struct HTTP1Exchange: ClientExchange {
     let target = url.host.contains(":") ? "[\(url.host)]:\(url.port)" : "\(url.host):\(url.port)"
     let fields = ([HTTPField("host", target), HTTPField("user-agent", "mesh-node")] + proxy.credentials)
     request = Array("CONNECT \(target) HTTP/1.1\r\n\(fields.map { "\($0.name): \($0.value)\r\n" }.joined())\r\n".utf8)
-    (method, bodyBytesMax, cutsBody) = (.head, 0, true)
+    method = .head
+    bodyBytesMax = 0
+    cutsBody = true
   }
 
   package mutating func send(into output: inout [UInt8]) {

@@ -24,7 +24,8 @@ extension HeaderBlock {
       if let found = names.find(name, ignoring: 0x20) {
         (known, hash) = found
       } else {
-        (known, hash) = (.other, try Self.checkedHash(of: name, allowUnderscores: allowUnderscores))
+        known = .other
+        hash = try Self.checkedHash(of: name, allowUnderscores: allowUnderscores)
       }
       at += 1
       let rawStart = at
@@ -140,7 +141,8 @@ extension HeaderBlock {
   /// Whether every protocol of an answer's `Upgrade` is one that this request's named: a server must not switch to another
   /// (RFC 9110 7.8).
   public func asksForUpgrade(of answer: HeaderBlock) -> Bool {
-    let (ours, theirs) = (bytes.span, answer.bytes.span)
+    let ours = bytes.span
+    let theirs = answer.bytes.span
     for field in answer.fields where field.known == .upgrade && !field.isRemoved {
       var switched = ListElements(field.value)
       while let name = switched.next(in: theirs) {

@@ -13,8 +13,14 @@ struct HeadScanner: Sendable {
     let bytes = bytes.extracting(droppingFirst: start)
     let available = bytes.count
     // Local, so that the loop keeps them in registers.
-    var (scanned, lineStart, lines) = (scanned, lineStart, lines)
-    defer { (self.scanned, self.lineStart, self.lines) = (scanned, lineStart, lines) }
+    var scanned = scanned
+    var lineStart = lineStart
+    var lines = lines
+    defer {
+      self.scanned = scanned
+      self.lineStart = lineStart
+      self.lines = lines
+    }
     while scanned < available {
       // Line ends are what this looks at; the parser refuses other control bytes.
       scanned = bytes.first(below: 0x0E, from: scanned)

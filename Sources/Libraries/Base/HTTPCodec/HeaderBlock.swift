@@ -253,7 +253,8 @@ public struct HeaderBlock: Sendable {
 
   @inline(__always) func write(to output: inout ByteCursor) {
     let span = bytes.span
-    var (runStart, runEnd): (UInt32, UInt32) = (0, 0)
+    var runStart: UInt32 = 0
+    var runEnd: UInt32 = 0
     for field in fields where !field.isRemoved {
       if field.lineStart != runEnd {
         if runEnd > runStart { output.write(span.extracting(Int(runStart)..<Int(runEnd))) }

@@ -213,7 +213,9 @@ struct KnownHeaderTable: Sendable {
   ///
   /// - Parameter name: not empty.
   @inline(__always) private static func place(of name: Span<UInt8>) -> Int {
-    let (first, middle, last) = (name[0] | 0x20, name[name.count >> 1] | 0x20, name[name.count &- 1] | 0x20)
+    let first = name[0] | 0x20
+    let middle = name[name.count >> 1] | 0x20
+    let last = name[name.count &- 1] | 0x20
     return (name.count &* 29 &+ Int(last) &* 7 &+ Int(middle) &* 3 &+ Int(first)) & 255
   }
 

@@ -22,7 +22,8 @@ public enum PathNormalization: Hashable, Sendable {
 
   /// The path with `%2F` and `%5C` decoded (Envoy, `path_with_escaped_slashes_action`).
   public static func unescapingSlashes(_ path: [UInt8]) -> [UInt8] {
-    var (text, at) = ([UInt8](), 0)
+    var text = [UInt8]()
+    var at = 0
     while at < path.count {
       let slash =
         path[at] == 0x25 ? PercentEscape.byte(in: path.span, at: at).flatMap { $0 == 0x2F || $0 == 0x5C ? $0 : nil } : nil

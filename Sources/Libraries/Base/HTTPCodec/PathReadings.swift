@@ -17,13 +17,16 @@ public struct PathReadings: Sendable {
 
   public init(of path: [UInt8]) {
     if Self.isPlain(path.span) { return }
-    var (known, due, bytes) = (Set([path]), [path], 0)
+    var known = Set([path])
+    var due = [path]
+    var bytes = 0
     while let next = due.popLast() {
       climbs = climbs || next.split(separator: 0x2F).contains { $0.elementsEqual([0x2E, 0x2E]) }
       for reading in Self.steps(from: next) where known.insert(reading).inserted {
         bytes += reading.count
         guard paths.count < Self.countMax, bytes <= Self.bytesMax else {
-          (isComplete, climbs) = (false, true)
+          isComplete = false
+          climbs = true
           return
         }
         paths.append(reading)
@@ -55,7 +58,8 @@ public struct PathReadings: Sendable {
 
   /// Bytes that have no place in a path get their canonical escape.
   private static func decodingAllButSlashes(_ path: [UInt8]) -> [UInt8] {
-    var (text, at) = ([UInt8](), 0)
+    var text = [UInt8]()
+    var at = 0
     while at < path.count {
       let escaped = PercentEscape.byte(in: path.span, at: at)
       let byte = escaped ?? path[at]

@@ -33,7 +33,9 @@ extension RequestParser {
   /// HTTP/1.0 needs no `Host`: the authority is empty then.
   @inline(__always) private func setAuthority(ofHostField host: Range<Int>?, _ head: inout RequestHead) throws(MessageError) {
     if let host { return try setAuthority(host, from: &head, isHostField: true) }
-    (head.authority, head.host, head.port) = (0..<0, 0..<0, nil)
+    head.authority = 0..<0
+    head.host = 0..<0
+    head.port = nil
   }
 
   /// RFC 9112 3.2: an HTTP/1.1 request without exactly one valid `Host` is a bad request, whatever its target says.

@@ -57,7 +57,8 @@ public struct ResponseFields: Sendable {
       head.headers.remove(name)
     } else if let upgrade, (200..<300).contains(head.status) {
       head.status = 101
-      (head.framing, bodyBytes) = (.none, nil)
+      head.framing = .none
+      bodyBytes = nil
       head.headers.remove(.contentLength)
       if let name = Self.upgradeName { head.headers.add(name, upgrade.span) }
     }

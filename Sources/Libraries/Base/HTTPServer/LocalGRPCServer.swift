@@ -79,8 +79,10 @@ public final class GRPCExchange: Sendable {
   private let unreadBytes = Atomic<Int>(0)
 
   fileprivate init(_ stream: GRPCStream, from peer: PeerCredentials, request: [UInt8], on loop: EventLoop) {
-    (method, metadata) = (stream.method, stream.metadata)
-    (self.peer, self.request) = (peer, request)
+    method = stream.method
+    metadata = stream.metadata
+    self.peer = peer
+    self.request = request
     self.stream = LoopBound(stream, on: loop)
   }
 

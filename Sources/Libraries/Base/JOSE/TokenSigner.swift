@@ -27,7 +27,9 @@ public final class TokenSigner: @unchecked Sendable {
       EVP_PKEY_free(key)
       return nil
     }
-    (self.key, self.algorithm, keyID) = (key, algorithm, name)
+    self.key = key
+    self.algorithm = algorithm
+    keyID = name
     half = EVP_PKEY_is_a(key, "EC") == 1 ? (Int(EVP_PKEY_get_bits(key)) + 7) / 8 : nil
   }
 

@@ -60,7 +60,8 @@
   }
 
   @inlinable @inline(__always) public mutating func write(decimal value: UInt64) {
-    var (index, rest) = (value.decimalDigitCount, value)
+    var index = value.decimalDigitCount
+    var rest = value
     let digits = unsafe claim(index)
     while index > 0 {
       index &-= 1
@@ -90,8 +91,12 @@ extension [UInt8] {
 
 extension UInt64 {
   @inlinable public var decimalDigitCount: Int {
-    var (count, rest) = (1, self)
-    while rest >= 10 { (count, rest) = (count &+ 1, rest / 10) }
+    var count = 1
+    var rest = self
+    while rest >= 10 {
+      count &+= 1
+      rest = rest / 10
+    }
     return count
   }
 }

@@ -35,7 +35,10 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   }
 
   private init(_ base: HTTPURL, target: String) {
-    (isSecure, host, isAddress, port) = (base.isSecure, base.host, base.isAddress, base.port)
+    isSecure = base.isSecure
+    host = base.host
+    isAddress = base.isAddress
+    port = base.port
     self.target = target
   }
 
@@ -62,7 +65,8 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
 
   /// The target of a reference that does not begin with a slash.
   private func merged(with reference: Substring) -> Substring {
-    let (path, own) = (reference.prefix { $0 != "?" }, target.prefix { $0 != "?" })
+    let path = reference.prefix { $0 != "?" }
+    let own = target.prefix { $0 != "?" }
     if path.isEmpty { return reference.isEmpty ? target[...] : own + reference }
     var segments = own.split(separator: "/", omittingEmptySubsequences: false).dropFirst().dropLast()
     let added = path.split(separator: "/", omittingEmptySubsequences: false)

@@ -25,7 +25,8 @@ public struct Instant: Hashable, Comparable, Sendable {
 
   /// The signed time from `b` to `a`.
   @inlinable public static func - (a: Instant, b: Instant) -> Duration {
-    let (forward, back) = (a.nanoseconds.subtractingReportingOverflow(b.nanoseconds), b.nanoseconds &- a.nanoseconds)
+    let forward = a.nanoseconds.subtractingReportingOverflow(b.nanoseconds)
+    let back = b.nanoseconds &- a.nanoseconds
     let nanoseconds = forward.overflow ? -Int64(clamping: back) : Int64(clamping: forward.partialValue)
     // Cheaper than `.nanoseconds`, which checks for an overflow that cannot be.
     return Duration(attoseconds: Int128(nanoseconds) &* 1_000_000_000)

@@ -27,7 +27,8 @@ public enum SavedText {
     var high: UInt32?
     var index = bytes.startIndex
     while index + 1 < bytes.endIndex {
-      let (first, second) = (UInt32(bytes[index]), UInt32(bytes[index + 1]))
+      let first = UInt32(bytes[index])
+      let second = UInt32(bytes[index + 1])
       index += 2
       let unit = isBigEndian ? first << 8 | second : second << 8 | first
       if let lead = high, 0xDC00..<0xE000 ~= unit {
@@ -99,11 +100,13 @@ public struct SavedTextError: Error, Hashable, Sendable, CustomStringConvertible
 
   /// - Parameter text: what stands before the place, in UTF-8.
   init(after text: ArraySlice<UInt8>, _ reason: String) {
-    var (line, column) = (1, 1)
+    var line = 1
+    var column = 1
     var previous: UInt8 = 0
     for byte in text {
       if byte == 0x0D || byte == 0x0A && previous != 0x0D {
-        (line, column) = (line + 1, 1)
+        line += 1
+        column = 1
       } else if byte != 0x0A, byte & 0xC0 != 0x80 {
         column += 1
       }

@@ -14,7 +14,8 @@ public struct B3Context: Hashable, Sendable {
   /// - Parameter header: returns the value for a lower-case name.
   public init(header: (String) -> [UInt8]?) {
     if let single = header("b3").flatMap(Self.init(single:)) {
-      (ids, decision) = (single.ids, single.decision)
+      ids = single.ids
+      decision = single.decision
       return
     }
     ids = Self.ids(trace: (header("x-b3-traceid") ?? [])[...], span: (header("x-b3-spanid") ?? [])[...])

@@ -29,7 +29,8 @@ public struct RequestID: Hashable, Sendable {
   /// Writes the 36 bytes of text.
   public func write(to text: inout ByteCursor) {
     func digits(_ value: UInt64) -> UInt64 { HexDigits.encode(UInt32(truncatingIfNeeded: value)) }
-    let (second, third) = (digits(high), digits(low >> 32))
+    let second = digits(high)
+    let third = digits(low >> 32)
     text.write(littleEndian: digits(high >> 32))
     text.write(0x2D)
     text.write(littleEndian: UInt32(truncatingIfNeeded: second))

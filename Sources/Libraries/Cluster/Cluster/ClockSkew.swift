@@ -27,7 +27,8 @@ enum ClockSkew {
   /// Why a node whose clock is `lead` seconds behind most others refuses their certificates; nil when it does not.
   static func fault(lead: Int64, certificateLife: Int64) -> String? {
     // Certificates are back-dated by the one, and renewed when the other is left.
-    let (behindMax, aheadMax) = (ClusterLimits.clockErrorSeconds, max(ClusterLimits.clockErrorSeconds, certificateLife / 2))
+    let behindMax = ClusterLimits.clockErrorSeconds
+    let aheadMax = max(ClusterLimits.clockErrorSeconds, certificateLife / 2)
     guard lead > behindMax || lead < -aheadMax else { return nil }
     return "this node's clock is \(lead.magnitude) s \(lead > 0 ? "behind" : "ahead of") that of most nodes, "
       + "so it refuses their certificates: let it follow their time server"

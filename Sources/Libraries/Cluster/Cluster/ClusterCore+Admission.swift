@@ -104,7 +104,8 @@ extension ClusterCore {
   private var batchTime: Duration { newsGap > .zero ? (newsGap + newsDelay) * 3 : .zero }
 
   private func vouch(_ join: TokenJoin) {
-    let (node, links) = (join.node.name, links)
+    let node = join.node.name
+    let links = links
     newcomers.vouchAgainAt[node] = loop.now + batchTime
     let judge: @Sendable (Outcome) -> Void = { outcome in
       if case .invalid(let reason) = outcome { links.disconnect(node, reason: reason.words) }
@@ -120,7 +121,8 @@ extension ClusterCore {
   /// Gives the links the keys by which a peer with another trust bundle knows this node for a member.
   func proveMembership() {
     guard let authorityKey else { return }
-    let (rights, seal) = (raft.state.rights, secrets.seal)
+    let rights = raft.state.rights
+    let seal = secrets.seal
     let key = rights.admissions.controlKey
     newcomers.controlKey = key
     let usesStored = key.isEmpty && !newcomers.storedControlKey.isEmpty
@@ -133,7 +135,8 @@ extension ClusterCore {
 
   /// On the node that leads: after the join secret has changed, its former holders are no control nodes to worker nodes either.
   private func announceControlKey() {
-    let (known, seal) = (raft.state.rights.admissions.controlKey, secrets.seal)
+    let known = raft.state.rights.admissions.controlKey
+    let seal = secrets.seal
     // A leader may still lack the present secret.
     guard raft.isLeader, !known.isEmpty, newcomers.announcedSecret != seal.check,
       seal.check == raft.state.identity?.secret.check,

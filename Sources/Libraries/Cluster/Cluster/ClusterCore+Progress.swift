@@ -24,7 +24,7 @@ extension ClusterCore {
 
   func reportProgress() {
     guard let written = registry.registry.progress(of: local.name, reported: nil) else { return }
-    let own: NodeProgress = NodeProgress(
+    let own = NodeProgress(
       revisionServed: nodeRow.revisionServed, trustBundleVersion: nodeRow.trustBundleVersion, row: written.row)
     let before: NodeProgress? = progress.table[local.name]
     progress.advance(to: own)

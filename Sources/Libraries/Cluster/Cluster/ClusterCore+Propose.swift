@@ -100,7 +100,10 @@ public struct LeaderReply: Sendable {
   /// How far this node has to apply the log to see that. nil where it leads itself.
   public let applied: LogIndex?
 
-  public init(_ outcome: Outcome, applied: LogIndex?) { (self.outcome, self.applied) = (outcome, applied) }
+  public init(_ outcome: Outcome, applied: LogIndex?) {
+    self.outcome = outcome
+    self.applied = applied
+  }
 }
 
 /// A proposal on its way through the log: settled once, by its outcome or by its deadline.

@@ -28,17 +28,17 @@ final class ClusterCore: TurnHandler {
 
   private(set) var forward: ClusterRuntime.Forward?
   private(set) var askVersion: ClusterRuntime.AskVersion?
-  var versionGate: VersionGate = VersionGate()
+  var versionGate: VersionGate = .init()
   let secrets: ClusterSecrets
   var nodeRow: NodeRow
   private(set) var registryVersion: UInt64 = 0
   lazy var awaitsHardening = local.beginsHardened
   var pending: ClusterChange = []
   var isPublishing = false
-  private(set) lazy var news: Throttle = Throttle(on: loop)
-  private lazy var announcements: Throttle = Throttle(on: loop)
-  private(set) lazy var candidateUpdates: Throttle = Throttle(on: loop)
-  private(set) lazy var peerUpdates: Throttle = Throttle(on: loop)
+  private(set) lazy var news: Throttle = .init(on: loop)
+  private lazy var announcements: Throttle = .init(on: loop)
+  private(set) lazy var candidateUpdates: Throttle = .init(on: loop)
+  private(set) lazy var peerUpdates: Throttle = .init(on: loop)
   var isReporting = false
   var isRowDue: Bool = false
   /// Looks of `keepHouse` since anything has changed.
@@ -62,7 +62,7 @@ final class ClusterCore: TurnHandler {
   /// Nodes that belong to another cluster of this one's name.
   var foreignNodes: Set<NodeName> = []
   var standing: Standing
-  var refusals: Refusals = Refusals()
+  var refusals: Refusals = .init()
   /// Nodes of version 0.3, whose frames carry no generation. This goes in 0.5.0.
   var nodesWithoutRollCall: Set<NodeName> = []
   var newcomers = Newcomers()

@@ -11,8 +11,8 @@ extension ClusterView {
       guard member(node.name) == nil, isTrusted(node.name), control.posture(of: node.name) != .leaving,
         let incarnation = registry.row(.node(node.name))?.version.incarnation, incarnation < own.incarnation
       else { return nil }
-      let address: NodeAddress = NodeAddress(host: node.address, port: own.address.port)
-      let record: MemberRecord = MemberRecord(
+      let address = NodeAddress(host: node.address, port: own.address.port)
+      let record = MemberRecord(
         name: node.name, address: address, incarnation: incarnation, locality: node.locality)
       return Member(record: record, state: .dead, since: own.since)
     }

@@ -29,7 +29,7 @@ public struct ClusterView: Sendable {
   public var exclusion: String?
   public var withdrawal: Withdrawal?
   /// As the leader sees it.
-  public var health: ClusterHealth = ClusterHealth()
+  public var health: ClusterHealth = .init()
 
   /// What to say when this node is alone because the cluster refuses it, or because it has begun a cluster by itself.
   public var apart: String? {

@@ -12,7 +12,8 @@ public enum LinkRefusal {
   /// - Parameter isWorker: this node is known to be a worker node.
   public static func advised(_ event: LinkEvent, isWorker: Bool) -> LinkEvent {
     guard case .refused(let code, let byPeer, let node, let address, var text) = event else { return event }
-    let (command, options) = ("mesh-node token create", "--worker --allow NAMESPACE")
+    let command = "mesh-node token create"
+    let options = "--worker --allow NAMESPACE"
     // The wire has one code for all reasons to decline a node, and 0.3.0 cannot read another.
     let lacksSecret =
       [.joinSecretMissing, .joinSecretMismatch].contains(code) || code == .declined && text.contains("copy the join secret")

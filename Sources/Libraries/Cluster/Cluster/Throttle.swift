@@ -23,7 +23,8 @@ final class Throttle {
   }
 
   private func perform(_ work: () -> Void) {
-    (last, waiting) = (loop.now, nil)
+    last = loop.now
+    waiting = nil
     work()
   }
 }

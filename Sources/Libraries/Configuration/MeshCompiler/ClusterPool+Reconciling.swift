@@ -44,7 +44,12 @@ extension ClusterPool {
   /// Adds the clusters that are missing and removes those that nothing needs. The last ones move into the gaps; one that only has
   /// another rule in force keeps its index. Returns the hosts of those that moved: what leads there is resolved again.
   mutating func reconcile() -> Set<String> {
-    defer { (reconciling, used, missing, departed) = ([], [], [], []) }
+    defer {
+      reconciling = []
+      used = []
+      missing = []
+      departed = []
+    }
     var stale = unused()
     for desired in missing where byKey[desired.key] == nil {
       let like = byService[desired.key.service]?.first { index in

@@ -156,7 +156,8 @@ struct ClusterPool {
     var found = EndpointAddresses()
     for name in entry.resolvedNames { found.names[name] = names[name] }
     for address in entry.memberAddresses {
-      let (all, namespace) = (workloads.entries(at: address), entry.service.namespace)
+      let all = workloads.entries(at: address)
+      let namespace = entry.service.namespace
       found.members[address] = catalog.teams.contains(namespace) ? all.filter { $0.record.namespace == namespace } : all
     }
     guard case .entry = entry.source else { return found }

@@ -104,7 +104,9 @@ struct CompiledRoutes {
   private mutating func reorderTables(of before: [ClientScope]) -> Bool {
     let places = clients.compactMap(before.firstIndex)
     guard places.count == clients.count, places.count == before.count else { return false }
-    (tables, tcp, conflicts) = (places.map { tables[$0] }, places.map { tcp[$0] }, places.map { conflicts[$0] })
+    tables = places.map { tables[$0] }
+    tcp = places.map { tcp[$0] }
+    conflicts = places.map { conflicts[$0] }
     return true
   }
 
@@ -205,7 +207,8 @@ struct CompiledRoutes {
       ports.add(found, of: compiler.workload) { created[$0] ?? sources.gatewayAPI?.created[$0] }
     }
     ports.settle()
-    (gateways, displacedPorts) = (ports.listeners, ports.displaced)
+    gateways = ports.listeners
+    displacedPorts = ports.displaced
     gatewayFindings += ports.findings
     gatewayCaches = gatewayCaches.filter { known.contains($0.key) }
   }

@@ -24,7 +24,10 @@ struct DestinationDependencies: Sendable {
   }
 
   /// Of what has no rules.
-  init() { (known, index) = ([], nil) }
+  init() {
+    known = []
+    index = nil
+  }
 
   /// Where a destination leads that is among them.
   subscript(_ query: DestinationQuery) -> DestinationAnswer {

@@ -59,7 +59,8 @@ struct FilterCompiler: Sendable {
   private mutating func add(_ written: ProxyExtension, _ stored: StoredObject, _ objects: ConfigStore) {
     let namespace = stored.key.namespace
     var binding = written.binding
-    (binding.filter.name, binding.filter.namespace) = (stored.key.description, stored.key.namespace)
+    binding.filter.name = stored.key.description
+    binding.filter.namespace = stored.key.namespace
     if case .wasm(var plugin) = binding.filter.code {
       let key = written.pullSecret.map { ObjectKey(kind: .secret, namespace: namespace, name: $0) }
       if let key, case .secret(let secret)? = objects[key]?.stored.object.spec {

@@ -103,7 +103,9 @@ struct GatewayCompiler {
 
   /// The first class of protocol on a port keeps it; a later server of another class is left out.
   private func add(_ found: IstioServers.Server, to listeners: inout [GatewayPlace: Listener], _ findings: inout [Finding]) {
-    let (server, index, key) = (found.spec, found.index, found.gateway)
+    let server = found.spec
+    let index = found.index
+    let key = found.gateway
     let place = place(of: server, at: found.port)
     if place.bind == nil || NodePorts.isEveryAddress(place.bind), let owner = settings.nodePorts?.owner(of: place.port) {
       findings.append(

@@ -35,7 +35,7 @@ public struct MeshSettings: Sendable, Hashable {
   public var callsLocalhost = false
   /// Selects the namespaces that the mesh sees, by their labels; empty: all.
   public var discoverySelectors: [GatewayAPI.Selector] = []
-  var clusterLocalHosts: ClusterLocalHosts = ClusterLocalHosts()
+  var clusterLocalHosts: ClusterLocalHosts = .init()
   var authorizers: [String: ExternalAuthorizer] = [:]
   var telemetry = TelemetryDefaults()
   /// `accessLogFile` is written.

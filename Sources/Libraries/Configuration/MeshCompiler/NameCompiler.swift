@@ -31,7 +31,8 @@ struct NameCompiler {
       let address = catalog.byHost[host] == nil && zones.contains(where: host.hasSuffix) ? allocated[host] : nil
       if names.unclaimed[host] != address { names.unclaimed[host] = address }
     }
-    (changedServices, changedHosts) = ([], [])
+    changedServices = []
+    changedHosts = []
   }
 
   func names(for local: [LocalClient], _ sidecars: SidecarIndex, hasClusterSet: Bool) -> MeshNames {

@@ -36,7 +36,8 @@ extension ServiceCatalog {
       created: UInt64, subjectAltNames: [String], distribution: TrafficDistribution? = nil, isSticky: Bool = false,
       translatesGatewayPorts: Bool = true, release: ServiceRelease? = nil, span: SharedServices.Span? = nil
     ) {
-      (self.release, self.span) = (release, span)
+      self.release = release
+      self.span = span
       self.translatesGatewayPorts = translatesGatewayPorts
       self.service = service
       self.targets = targets
@@ -61,9 +62,15 @@ extension ServiceCatalog {
       self.subjectAltNames = subjectAltNames ?? other.subjectAltNames
       self.written = written ?? other.written
       self.parts = parts ?? other.parts
-      (release, span) = (other.release, other.span)
-      (source, exportTo, definition, created) = (other.source, other.exportTo, other.definition, other.created)
-      (distribution, isSticky, translatesGatewayPorts) = (other.distribution, other.isSticky, other.translatesGatewayPorts)
+      release = other.release
+      span = other.span
+      source = other.source
+      exportTo = other.exportTo
+      definition = other.definition
+      created = other.created
+      distribution = other.distribution
+      isSticky = other.isSticky
+      translatesGatewayPorts = other.translatesGatewayPorts
     }
 
     var id: ServiceID { ServiceID(host: service.host, namespace: service.namespace) }

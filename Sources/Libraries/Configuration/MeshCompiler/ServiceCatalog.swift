@@ -65,7 +65,8 @@ struct ServiceCatalog {
   }
 
   private mutating func addToIndexes(_ index: Int) {
-    let (entry, all) = (entries[index], entries)
+    let entry = entries[index]
+    let all = entries
     func insert(into list: inout [Int]) { list.insert(index, at: list.firstIndex { entry.id < all[$0].id } ?? list.count) }
     insert(into: &byHost[entry.service.host, default: []])
     if let target = entry.aliasTarget { insert(into: &aliases[target, default: []]) }

@@ -33,7 +33,8 @@ extension SnapshotCompiler {
   /// - Parameter aliases: the cluster's other names.
   public mutating func use(trustDomain: String, aliases: Set<String>) {
     guard base.trustDomain != trustDomain || base.snapshot.workloadTLS.aliases != aliases else { return }
-    (base.trustDomain, base.snapshot.workloadTLS.aliases) = (trustDomain, aliases)
+    base.trustDomain = trustDomain
+    base.snapshot.workloadTLS.aliases = aliases
     adoptConfiguration()
   }
 

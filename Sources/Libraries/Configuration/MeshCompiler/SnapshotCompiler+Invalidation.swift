@@ -32,7 +32,10 @@ extension SnapshotCompiler {
 
   /// Takes changed objects other than VirtualServices. Returns what is compiled from them.
   mutating func updateSources() -> Invalidation {
-    defer { (changed, changedDestinationRules) = ([], []) }
+    defer {
+      changed = []
+      changedDestinationRules = []
+    }
     var invalidation = Invalidation.nothing
     let patterns = changedDestinationRules.isEmpty ? [] : pool.update(destinationRules: changedDestinationRules, objects)
     let services =
@@ -88,7 +91,8 @@ extension SnapshotCompiler {
   private mutating func updateSidecars(_ invalidation: inout Invalidation) {
     let other = SidecarIndex(objects.oldestFirst(.sidecar), rootNamespace: settings.rootNamespace, teams: settings.teams)
     for client in routes.clients where !other.agrees(with: sidecars, on: client) {
-      let (before, now) = (sidecars.scope(of: client), other.scope(of: client))
+      let before = sidecars.scope(of: client)
+      let now = other.scope(of: client)
       let shown = pool.catalog.entries.lazy.map(\.service).filter { service in
         before?.admits(service.host, namespace: service.namespace) ?? true
           != now?.admits(service.host, namespace: service.namespace) ?? true

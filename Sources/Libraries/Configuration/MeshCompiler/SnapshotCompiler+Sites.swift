@@ -27,7 +27,7 @@ extension SnapshotCompiler {
   /// As compiled last. An export without a service has no ports.
   public var exports: [ExportedService] {
     sharedServices.exported.map { name in
-      var exported: ExportedService = ExportedService(namespace: name.namespace, name: name.name, ports: [], workloads: [])
+      var exported = ExportedService(namespace: name.namespace, name: name.name, ports: [], workloads: [])
       guard let entry = pool.catalog.index(of: name.id(in: settings.domain)).map({ pool.catalog.entries[$0] }),
         entry.isExportable
       else { return exported }
@@ -82,7 +82,7 @@ extension ImportedService {
       let ports: [WorkloadRecord.Port] = zip(service.ports, workload.ports).filter { $1 != 0 }.map {
         WorkloadRecord.Port(name: $0.name, servicePort: $0.number, port: $1, protocol: $0.protocol)
       }
-      var record: WorkloadRecord = WorkloadRecord(
+      var record = WorkloadRecord(
         node: workload.node, name: workload.name, namespace: service.namespace, service: service.name,
         serviceAccount: workload.serviceAccount, labels: workload.labels, address: "\(workload.node).\(site.name)",
         meshAddress: SiteRoute.dummyAddress, meshPort: 0, ports: ports, locality: Locality(parsing: workload.locality),

@@ -49,12 +49,12 @@ public struct SnapshotCompiler: Sendable {
   var gatewayServiceNames: Set<WorkloadStore.ServiceName> = []
 
   var definitions = ServiceDefinitions()
-  var sharedServices: SharedServices = SharedServices()
+  var sharedServices: SharedServices = .init()
   private(set) var virtualServices: VirtualServiceIndex
   var sidecars: SidecarIndex
   var access: AccessCompiler
   var keys = KeyServerCompiler()
-  var logins: LoginCompiler = LoginCompiler()
+  var logins: LoginCompiler = .init()
   var telemetry: TelemetryCompiler
   var routePatches = PatchCompiler()
   var patches: PatchIndex { routePatches.index }

@@ -25,12 +25,17 @@ struct TCPServiceCache {
 
   /// Begins a compilation of all services: those that are not used until `end` are forgotten.
   mutating func begin() {
-    (last, lastTables) = (known, tables)
-    (known, tables) = (Dictionary(minimumCapacity: last.count), [:])
+    last = known
+    lastTables = tables
+    known = Dictionary(minimumCapacity: last.count)
+    tables = [:]
     dependents = DependentHosts()
   }
 
-  mutating func end() { (last, lastTables) = ([:], [:]) }
+  mutating func end() {
+    last = [:]
+    lastTables = [:]
+  }
 
   /// Whether rules by server name may stand on other ports or lead elsewhere when these hosts change.
   func hasServerNames(dependingOn hosts: Set<String>) -> Bool {

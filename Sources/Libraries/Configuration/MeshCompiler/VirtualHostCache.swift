@@ -35,13 +35,18 @@ struct VirtualHostCache {
 
   /// Begins a compilation of all virtual hosts: those that are not used until `end` are forgotten.
   mutating func begin() {
-    (last, lastTables) = (known, tables)
-    (known, tables) = (Dictionary(minimumCapacity: last.count), [:])
+    last = known
+    lastTables = tables
+    known = Dictionary(minimumCapacity: last.count)
+    tables = [:]
     dependents = DependentHosts()
     knowsAllTables = true
   }
 
-  mutating func end() { (last, lastTables) = ([:], [:]) }
+  mutating func end() {
+    last = [:]
+    lastTables = [:]
+  }
 
   /// Takes over from another client what holds for this one, too, while `body` runs.
   ///
@@ -51,13 +56,17 @@ struct VirtualHostCache {
   ) -> Result {
     self.invalidated = invalidated
     tcp.invalidated = invalidated
-    (peers, peerTables) = (peer?.known ?? [:], peer?.tables ?? [:])
+    peers = peer?.known ?? [:]
+    peerTables = peer?.tables ?? [:]
     tcp.peers = peer?.tcp.known ?? [:]
     tcp.peerTables = peer?.tcp.tables ?? [:]
     defer {
-      (peers, peerTables) = ([:], [:])
-      (tcp.peers, tcp.peerTables) = ([:], [:])
-      (self.invalidated, tcp.invalidated) = ([], [])
+      peers = [:]
+      peerTables = [:]
+      tcp.peers = [:]
+      tcp.peerTables = [:]
+      self.invalidated = []
+      tcp.invalidated = []
     }
     return body(&self)
   }

@@ -55,7 +55,8 @@ struct WorkloadFronts {
       if isSharing != sharing.contains(index) { sharing.formSymmetricDifference([index]) }
     }
     visited += staleWorkloads.count
-    (staleWorkloads, staleIndices) = ([], [])
+    staleWorkloads = []
+    staleIndices = []
   }
 
   /// Empty where it has only one. A gateway of a node is called at its own ports, where no service is named.

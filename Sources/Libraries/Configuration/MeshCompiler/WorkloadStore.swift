@@ -269,9 +269,11 @@ extension WorkloadFacts {
       canonicalService: labels["service.istio.io/canonical-name"] ?? (app.isEmpty ? record.name : app),
       canonicalRevision: labels["service.istio.io/canonical-revision"] ?? (version.isEmpty ? "latest" : version), labels: labels
     )
-    (service, site) = (record.service, record.site?.name)
+    service = record.service
+    site = record.site?.name
     isGateway = record.isGateway && record.site == nil
-    (nodeAddresses, floatingAddresses) = (record.nodeAddresses, record.floatingAddresses)
+    nodeAddresses = record.nodeAddresses
+    floatingAddresses = record.floatingAddresses
     // With any other address, a node could attract the whole mesh's calls to a host that is not its own.
     if nodeAddresses.contains(record.address) || floatingAddresses.contains(record.address), !record.isNodeGateway {
       hostPorts = record.ports

@@ -10,7 +10,9 @@ public struct ClusterName: Sendable {
   public init?(_ name: String) {
     let parts = name.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
     guard parts.count == 4 else { return nil }
-    (port, subset, host) = (parts[1], parts[2], parts[3])
+    port = parts[1]
+    subset = parts[2]
+    host = parts[3]
   }
 
   private init(host: String) {

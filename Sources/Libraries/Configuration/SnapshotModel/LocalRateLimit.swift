@@ -16,7 +16,10 @@ public struct LocalRateLimit: Sendable, Hashable {
   public struct Descriptor: Sendable, Hashable {
     public var entries: [RateLimitDomain.Level.Entry]
     public var bucket: Bucket
-    public init(entries: [RateLimitDomain.Level.Entry], bucket: Bucket) { (self.entries, self.bucket) = (entries, bucket) }
+    public init(entries: [RateLimitDomain.Level.Entry], bucket: Bucket) {
+      self.entries = entries
+      self.bucket = bucket
+    }
   }
 
   public var bucket: Bucket

@@ -4,7 +4,8 @@ extension Pattern {
     let most = Int(PatternLimits.programMax)
     /// Sums of the groups that are open, and of the innermost one with its last item.
     var outer: [Int] = []
-    var (sum, last) = (0, 0)
+    var sum = 0
+    var last = 0
     var rest = source.utf8.prefix(PatternLimits.bytesMax)
     var isInClass = false
     while let byte = rest.popFirst() {
@@ -15,7 +16,9 @@ extension Pattern {
         if isUnicode, rest.first != UInt8(ascii: "{") { rest = rest.dropFirst() }
         item = isUnicode ? unicodeClass : anyCharacter
       case UInt8(ascii: "[") where !isInClass:
-        (isInClass, sum, last) = (true, sum + anyCharacter, anyCharacter)
+        isInClass = true
+        sum += anyCharacter
+        last = anyCharacter
         continue
       case UInt8(ascii: "]"):
         isInClass = false
@@ -24,9 +27,12 @@ extension Pattern {
       case UInt8(ascii: "."): item = anyCharacter
       case UInt8(ascii: "("):
         outer.append(sum)
-        (sum, last) = (0, 0)
+        sum = 0
+        last = 0
         continue
-      case UInt8(ascii: ")"): (item, sum) = (sum + 2, outer.popLast() ?? 0)
+      case UInt8(ascii: ")"):
+        item = sum + 2
+        sum = outer.popLast() ?? 0
       case UInt8(ascii: "{"):
         let bounds = rest.prefix { $0 != UInt8(ascii: "}") }
         rest = rest.dropFirst(bounds.count + 1)
@@ -36,11 +42,13 @@ extension Pattern {
           sum += 2 * bounds.count
           continue
         }
-        (item, sum) = (last * min(max(1, count), most), sum - last)
+        item = last * min(max(1, count), most)
+        sum -= last
       default: break
       }
       item = min(item, most)
-      (sum, last) = (sum + item, isInClass ? last + item : item)
+      sum += item
+      last = isInClass ? last + item : item
     }
     return min(most, outer.reduce(sum, +))
   }

@@ -17,7 +17,10 @@ public final class ReleaseSplit: Sendable {
   private let counts: ReleaseCounts
 
   public init(weight: Int, canaryName: String, slowAfter: Duration?, counts: ReleaseCounts) {
-    (self.weight, self.canaryName, self.slowAfter, self.counts) = (weight, canaryName, slowAfter, counts)
+    self.weight = weight
+    self.canaryName = canaryName
+    self.slowAfter = slowAfter
+    self.counts = counts
   }
 
   /// Counts one attempt at the side that was chosen: a retry that succeeds at the primary must not hide the canary's failure.

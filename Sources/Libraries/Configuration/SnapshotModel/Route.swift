@@ -74,7 +74,9 @@ public struct RouteOrigin: Sendable, Hashable, Codable, CustomStringConvertible 
     public let delegatesAllPaths: Bool
 
     public init(namespace: String, name: String, delegatesAllPaths: Bool) {
-      (self.namespace, self.name, self.delegatesAllPaths) = (namespace, name, delegatesAllPaths)
+      self.namespace = namespace
+      self.name = name
+      self.delegatesAllPaths = delegatesAllPaths
     }
   }
 

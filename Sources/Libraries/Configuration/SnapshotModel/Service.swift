@@ -49,7 +49,9 @@ public struct Service: Sendable, Hashable {
     public var target: UInt16?
     public var targetName: String?
     public init(number: UInt16, name: String, target: UInt16? = nil) {
-      (self.number, self.name, self.target) = (number, name, target)
+      self.number = number
+      self.name = name
+      self.target = target
     }
   }
   public init(

@@ -51,7 +51,8 @@ public struct HostSet: Sendable {
 
   /// - Parameter patterns: in lower case; `*.example.com` stands for what ends in `.example.com`, `*` for everything.
   public init(_ patterns: [String]) {
-    let (wildcards, names) = (patterns.filter { $0.hasPrefix("*") }, patterns.filter { !$0.hasPrefix("*") })
+    let wildcards = patterns.filter { $0.hasPrefix("*") }
+    let names = patterns.filter { !$0.hasPrefix("*") }
     exact = ByteTable(names.map { (key: Array($0.utf8), value: true) })
     suffixes = SuffixIndex(wildcards.map { (suffix: Array($0.utf8.dropFirst()), value: 0) })
     isEmpty = patterns.isEmpty

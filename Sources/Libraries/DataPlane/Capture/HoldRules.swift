@@ -52,7 +52,7 @@ struct HoldRules: Sendable {
         (listeners + ["tcp dport 53"]).map { "\($0) accept" } + group.exemptions
           + Rule.acceptOutbound(group.exclusions, in: family))
     }
-    let zones: QueryZones = QueryZones(groups: separatesQueries ? groups : [])
+    let zones = QueryZones(groups: separatesQueries ? groups : [])
     let hooked = Chain("untranslated", .beforeConntrack, zones.entry + (groups.isEmpty ? [] : ["\(isHeld) goto hold"]))
     return own + [Chain("hold", nil, selection), zones.chain, hooked]
   }

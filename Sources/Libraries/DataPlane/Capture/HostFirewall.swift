@@ -34,7 +34,8 @@ public final class HostFirewall {
   ///
   /// - Parameter keepingRefusals: those in the base table stay, for workloads that have not registered again.
   public func load(_ rules: HostRules, keepingRefusals: Bool) throws(CaptureError) {
-    let (base, owned) = (rules.baseTable, rules.ownedTables(named: ownedName))
+    let base = rules.baseTable
+    let owned = rules.ownedTables(named: ownedName)
     do {
       try nftables.load(owned, after: keepingRefusals ? base.definition : base.replacement)
     } catch {

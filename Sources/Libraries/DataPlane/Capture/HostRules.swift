@@ -28,7 +28,10 @@ public struct ClosedPorts: Hashable, Sendable {
   let numbers: [UInt16]
   let exclusions: Exclusions
 
-  public init(_ numbers: [UInt16], _ exclusions: Exclusions) { (self.numbers, self.exclusions) = (numbers, exclusions) }
+  public init(_ numbers: [UInt16], _ exclusions: Exclusions) {
+    self.numbers = numbers
+    self.exclusions = exclusions
+  }
 }
 
 /// The nftables tables of host mode.
@@ -44,7 +47,8 @@ public struct HostRules: Sendable {
 
   /// - Parameter hasLeftovers: connections of workloads that were detached still pass the node.
   public init(_ workloads: [CapturedWorkload], closing closedPorts: [ClosedPorts] = [], hasLeftovers: Bool = false) {
-    (self.closedPorts, self.hasLeftovers) = (closedPorts, hasLeftovers)
+    self.closedPorts = closedPorts
+    self.hasLeftovers = hasLeftovers
     // The first match decides: a group before those that contain it, and groups before users.
     func rank(_ workload: CapturedWorkload) -> (Int, UInt16) {
       (-(workload.settings.selector.controlGroup?.components.count ?? 0), workload.outboundPort)

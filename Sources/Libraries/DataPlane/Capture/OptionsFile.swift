@@ -21,7 +21,9 @@ public struct OptionsFile: Sendable {
 
   /// Reads back what `line` has written.
   static func arguments(ofLine line: some StringProtocol) -> [String] {
-    var (words, word, isEscaped): ([String], String?, Bool) = ([], nil, false)
+    var words: [String] = []
+    var word: String? = nil
+    var isEscaped = false
     var inner = String.UnicodeScalarView()
     for scalar in line.drop(while: { $0 != "=" }).dropFirst().unicodeScalars {
       if isEscaped || scalar != "\\" && scalar != "\"" { inner.append(scalar) }

@@ -41,7 +41,8 @@ public struct SavedRuleset: Sendable {
   }
 
   private static func depthChange(in line: ArraySlice<UInt8>) -> Int {
-    var (change, isQuoted) = (0, false)
+    var change = 0
+    var isQuoted = false
     for byte in line {
       switch byte {
       case UInt8(ascii: "\""): isQuoted.toggle()

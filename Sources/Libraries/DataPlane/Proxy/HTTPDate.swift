@@ -21,7 +21,8 @@ package struct HTTPDate {
   }
 
   static func text(unixSeconds: time_t) -> [UInt8] {
-    var (seconds, parts) = (unixSeconds, tm())
+    var seconds = unixSeconds
+    var parts = tm()
     gmtime_r(&seconds, &parts)
     func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
     let day = days[min(max(0, Int(parts.tm_wday)), 6)]
@@ -36,8 +37,12 @@ package struct HTTPDate {
     let numbers = words.compactMap { Int16($0) }.map(Int32.init)
     guard words.count == 8, numbers.count == 5, let month = months.firstIndex(of: String(words[2])) else { return nil }
     var time = tm()
-    (time.tm_mday, time.tm_mon, time.tm_year) = (numbers[0], Int32(month), numbers[1] - 1900)
-    (time.tm_hour, time.tm_min, time.tm_sec) = (numbers[2], numbers[3], numbers[4])
+    time.tm_mday = numbers[0]
+    time.tm_mon = Int32(month)
+    time.tm_year = numbers[1] - 1900
+    time.tm_hour = numbers[2]
+    time.tm_min = numbers[3]
+    time.tm_sec = numbers[4]
     return timegm(&time)
   }
 }

@@ -16,9 +16,9 @@ public final class ProxyRuntime: Sendable {
   private let names: NameWatch
   private let overload: OverloadManager
   public let budgets = RateLimitBudgets()
-  public let logins: SharedLoginState = SharedLoginState()
+  public let logins: SharedLoginState = .init()
   public let foreignPorts = ForeignPorts()
-  public let unreachedNodes: UnreachedNodes = UnreachedNodes()
+  public let unreachedNodes: UnreachedNodes = .init()
   private let filterStores = FilterStores()
   /// Questions that were given up, and that some worker has still not answered.
   private let overdueQuestions: Atomic<Int> = Atomic(0)
@@ -57,7 +57,8 @@ public final class ProxyRuntime: Sendable {
         seed: seed &+ UInt64(index))
       worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores
-      (worker.sharedLogins, worker.unreachedNodes) = (logins, unreachedNodes)
+      worker.sharedLogins = logins
+      worker.unreachedNodes = unreachedNodes
       let bound = LoopBound(worker, on: loop)
       try loop.start()
       loop.post {
@@ -81,7 +82,8 @@ public final class ProxyRuntime: Sendable {
     // Outside the lock: it reads files and may take long, and the node's status must not wait for it.
     let serving = ServingState(state, generation: before.generation + 1, after: before.serving)
     let known = book.withLock { book in
-      (book.generation, book.serving) = (serving.generation, serving)
+      book.generation = serving.generation
+      book.serving = serving
       return book.open
     }
     let wanted = Set(state.listeners)

@@ -21,7 +21,8 @@ public struct CapturedDestination: Sendable {
   ) {
     request = TCPRequest(host: Array(text.utf8), port: port, address: address)
     if let endpoint = names.headlessEndpoint(at: address, port: port) {
-      (request.host, request.port) = (endpoint.host, endpoint.servicePort)
+      request.host = endpoint.host
+      request.port = endpoint.servicePort
       pinnedEndpoint = endpoint.key
       callsWorkload = endpoint.isPublishedUnready
     }
@@ -31,7 +32,8 @@ public struct CapturedDestination: Sendable {
       routesByAuthority = names.routesByAuthority(port)
       return
     }
-    (request.host, request.port) = (match.host, match.servicePort)
+    request.host = match.host
+    request.port = match.servicePort
     declared = TCPRouter.declaration(request, in: names.routes)
     pinnedEndpoint = match.key
     callsWorkload = true

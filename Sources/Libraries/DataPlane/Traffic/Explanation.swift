@@ -155,7 +155,9 @@ extension Explanation {
     self.init(request, context, in: gateway.table, snapshot)
     guard !isHTTPS, Router.mustUseHTTPS(request, gateway.redirectHosts) else { return }
     for index in rules.indices { rules[index].isDeciding = false }
-    (split, policies, clusters) = ([], [], [])
+    split = []
+    policies = []
+    clusters = []
     var location: [UInt8] = []
     PathRewriting.appendHTTPSLocation(of: request, to: &location)
     verdict = Verdict(

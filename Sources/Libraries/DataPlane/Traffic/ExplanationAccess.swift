@@ -78,8 +78,12 @@ extension Explanation {
   ///
   /// - Parameter reply: of the proxy; nil where the client gets none.
   public mutating func end(as kind: Verdict.Kind, _ sentence: String, reply: LocalReply? = nil) {
-    (virtualHost, rules, rulesNotReached) = (nil, [], 0)
-    (split, policies, clusters) = ([], [], [])
+    virtualHost = nil
+    rules = []
+    rulesNotReached = 0
+    split = []
+    policies = []
+    clusters = []
     verdict = Verdict(kind: kind, sentence: sentence, status: reply?.status, flags: reply?.flags.text ?? "-")
   }
 
@@ -133,7 +137,9 @@ extension Explanation.Place {
     if policies.requests.isEmpty && policies.tokens.isEmpty { return nil }
     var answer = Explanation.Access(place: name, isAllowed: true, reason: "no policy denies it", token: token.token)
     if let refusal = token.refusal {
-      (answer.isAllowed, answer.reason, answer.status) = (false, refusal.body, refusal.status)
+      answer.isAllowed = false
+      answer.reason = refusal.body
+      answer.status = refusal.status
       return answer
     }
     if !policies.requests.isEmpty { answer.decide(by: policies.requests, on: call) }
@@ -192,7 +198,9 @@ extension Explanation.Access {
 
   fileprivate mutating func refuse(by rule: AuthorizationRule.Origin?, _ reason: String) {
     name(rule)
-    (isAllowed, self.reason, status) = (false, reason, LocalReply(.accessDenied(policy: nil)).status)
+    isAllowed = false
+    self.reason = reason
+    status = LocalReply(.accessDenied(policy: nil)).status
   }
 }
 

@@ -3,11 +3,15 @@ import SnapshotModel
 extension Explanation {
   /// Replaces the route of a call that another site has routed: it arrives at the workloads of this cluster whatever the rules here say.
   public mutating func arrive(at index: ClusterIndex, _ snapshot: MeshSnapshot) {
-    var cluster: ClusterView = ClusterView(snapshot.clusters.peek(index), snapshot)
+    var cluster = ClusterView(snapshot.clusters.peek(index), snapshot)
     cluster.endpoints.removeAll { $0.site != nil }
     for place in cluster.endpoints.indices { cluster.endpoints[place].isEligible = cluster.endpoints[place].health == .healthy }
     virtualHost = "\(ClusterName.host(of: cluster.name)):\(port)"
-    (rules, rulesNotReached, split, policies, clusters) = ([], 0, [], [], [cluster])
+    rules = []
+    rulesNotReached = 0
+    split = []
+    policies = []
+    clusters = [cluster]
     let outcome: String =
       cluster.endpoints.contains(where: \.isEligible) ? "arrives at \(cluster.name)" : "no endpoint here is healthy"
     verdict = Verdict(kind: .forward, sentence: "routed by the caller's site; \(outcome)", flags: "-")

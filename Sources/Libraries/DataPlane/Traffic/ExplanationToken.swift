@@ -36,8 +36,12 @@ public struct TokenReport {
       }
     }
     switch result {
-    case .success(let claims): (self.claims, refusal) = (claims, nil)
-    case .failure(let error): (claims, refusal) = (nil, LocalReply(.tokenRefused(error)))
+    case .success(let claims):
+      self.claims = claims
+      refusal = nil
+    case .failure(let error):
+      claims = nil
+      refusal = LocalReply(.tokenRefused(error))
     }
     let reasons = rules.compactMap { Self.reason($0, before, keys, at: now) }
     let places = Set(rules.flatMap(\.locations).map { "\($0)" }).sorted()
@@ -54,7 +58,8 @@ public struct TokenReport {
   private static func reason(_ rule: TokenRule, _ head: RequestHead, _ keys: TokenKeys, at now: UInt64) -> String? {
     guard let text = rule.locations.lazy.flatMap({ $0.tokens(in: head) }).first else { return nil }
     let name = rule.origin.map { "RequestAuthentication \($0.namespace)/\($0.policy) jwtRules[\($0.rule)]" } ?? "a rule"
-    var (head, verified) = (head, VerifiedTokens())
+    var head = head
+    var verified = VerifiedTokens()
     do throws(TokenError) {
       let claims = try TokenAuthentication([rule], keys)?.authenticate(&head, at: now, &verified)
       return claims == nil ? nil : "\(name) accepts it"

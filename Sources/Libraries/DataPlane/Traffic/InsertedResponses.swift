@@ -9,13 +9,15 @@ extension [InsertedResponse] {
       return refusesOtherReading(of: head, context) ? .ambiguousPath : nil
     }
     var response = Admission.Refusal(answer: LocalReply(status: found.status, body: "", flags: [], details: "direct_response"))
-    (response.body, response.fields) = (found.body, found.fields)
+    response.body = found.body
+    response.fields = found.fields
     return response
   }
 
   private func refusesOtherReading(of head: RequestHead, _ context: RequestContext) -> Bool {
     if head.withBytes({ PathReadings.isPlain($0.extracting(head.path)) }) { return false }
-    let (readings, refusals) = (PathReadings(of: head.headers.copy(head.path)), filter { $0.status >= 400 })
+    let readings = PathReadings(of: head.headers.copy(head.path))
+    let refusals = filter { $0.status >= 400 }
     var read = head
     return !refusals.isEmpty && !readings.isComplete
       || readings.paths.contains { path in

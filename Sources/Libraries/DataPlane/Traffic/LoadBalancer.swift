@@ -94,7 +94,8 @@ public final class LoadBalancer {
   }
 
   @inline(never) private func currentLevels(at now: Instant) -> PriorityLevels {
-    let (least, warmup) = (outliers?.minHealthPercent ?? 0, policy.warmupInForce)
+    let least = outliers?.minHealthPercent ?? 0
+    let warmup = policy.warmupInForce
     guard let canaryWeight else { return PriorityLevels(endpoints, hosts, minHealthPercent: least, warmup: warmup, at: now) }
     return PriorityLevels(endpoints, hosts, canaryWeight: canaryWeight, minHealthPercent: least, warmup: warmup, at: now)
   }

@@ -41,11 +41,13 @@ public struct SessionToken: Hashable, Sendable {
   /// Three numbers in hexadecimal digits with points between.
   init?(_ text: Span<UInt8>) {
     var numbers: (UInt64, UInt64, UInt64) = (0, 0, 0)
-    var (part, digits) = (0, 0)
+    var part = 0
+    var digits = 0
     for index in text.indices {
       if text[index] == 0x2E {
         guard digits > 0, part < 2 else { return nil }
-        (part, digits) = (part + 1, 0)
+        part += 1
+        digits = 0
         continue
       }
       guard let digit = Self.digit(text[index]), digits < 16 else { return nil }

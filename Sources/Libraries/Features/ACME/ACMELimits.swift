@@ -3,7 +3,7 @@ import Primitives
 /// Bounds and pauses of ordering certificates, each with its reason. Times are seconds.
 public enum ACMELimits {
   /// Of an authority's answer: an order of 100 names has about 20 KB.
-  public static let answer: JSONValue.Limits = JSONValue.Limits(bytes: 256 * 1024, depth: 16, values: 10_000)
+  public static let answer: JSONValue.Limits = .init(bytes: 256 * 1024, depth: 16, values: 10_000)
   /// Of a problem in records and reports. Let's Encrypt's link to unpause an account has up to 15 names in it.
   static let problemCharactersMax: Int = 4_000
   /// Authorizations of one order: as many as a certificate has names.

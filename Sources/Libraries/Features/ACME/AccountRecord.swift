@@ -22,7 +22,9 @@ public struct AccountRecord: Hashable, Sendable {
 
   public mutating func register(_ account: String, thumbprint: String, for wanted: String) {
     self = AccountRecord()
-    (request, url, self.thumbprint) = (wanted, account, thumbprint)
+    request = wanted
+    url = account
+    self.thumbprint = thumbprint
   }
 
   /// Also for an account that the authority has forgotten.
@@ -30,7 +32,10 @@ public struct AccountRecord: Hashable, Sendable {
     if wanted != request { failures = 0 }
     self.certificateVersion = error.retryAfter == nil ? certificateVersion : nil
     let pause = ACMELimits.registrationPauses[min(failures, ACMELimits.registrationPauses.count - 1)]
-    (request, url, problem, pauseEnd) = (wanted, nil, error.text, now + max(pause, error.retryAfter ?? 0))
+    request = wanted
+    url = nil
+    problem = error.text
+    pauseEnd = now + max(pause, error.retryAfter ?? 0)
     failures += 1
   }
 }

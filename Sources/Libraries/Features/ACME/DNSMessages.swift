@@ -18,7 +18,9 @@ public enum DNSRequest {
 
     /// - Parameter algorithm: its name in the DNS, such as `hmac-sha256`.
     public init(keyName: String, algorithm: String, authenticate: @escaping ([UInt8]) -> [UInt8]) {
-      (self.keyName, self.algorithm, self.authenticate) = (keyName, algorithm, authenticate)
+      self.keyName = keyName
+      self.algorithm = algorithm
+      self.authenticate = authenticate
     }
   }
 
@@ -104,7 +106,8 @@ public struct DNSReply: Hashable, Sendable {
       var reader = ByteReader(bytes)
       id = try reader.uint16()
       code = try reader.uint16() & 0xF
-      let (questions, answers) = (Int(try reader.uint16()), Int(try reader.uint16()))
+      let questions = Int(try reader.uint16())
+      let answers = Int(try reader.uint16())
       let others = try Int(reader.uint16()) + Int(reader.uint16())
       for _ in 0..<questions {
         _ = try Self.name(&reader, in: bytes)
@@ -137,7 +140,8 @@ public struct DNSReply: Hashable, Sendable {
   }
 
   private mutating func read(_ reader: inout ByteReader, in bytes: [UInt8], isAnswer: Bool) throws(ByteError) {
-    let (name, number) = (try Self.name(&reader, in: bytes), try reader.uint16())
+    let name = try Self.name(&reader, in: bytes)
+    let number = try reader.uint16()
     _ = try reader.bytes(count: 6)
     let content = try reader.bytes(count: Int(try reader.uint16()))
     var data = ByteReader(content)
@@ -170,7 +174,8 @@ public struct DNSReply: Hashable, Sendable {
       if !hasJumped { reader = cursor }
       if length == 0 { break }
       if isPointer {
-        (cursor, hasJumped) = (ByteReader(message.dropFirst((length & 0x3F) << 8 | Int(part.first ?? 0))), true)
+        cursor = ByteReader(message.dropFirst((length & 0x3F) << 8 | Int(part.first ?? 0)))
+        hasJumped = true
       } else {
         labels.append(String(decoding: part.map(ASCII.lowercased), as: UTF8.self))
       }

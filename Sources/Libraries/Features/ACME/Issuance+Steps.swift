@@ -109,7 +109,10 @@ extension Issuance {
     case (.tell, .done): enter(.told, at: now)
     case (.download, .done):
       dropOrder()
-      (failures, problem, pauseEnd, issuedAt) = (0, nil, 0, now)
+      failures = 0
+      problem = nil
+      pauseEnd = 0
+      issuedAt = now
       secretVersion = nil
     case (_, .done): break
     }
@@ -123,12 +126,19 @@ extension Issuance {
   private mutating func take(_ found: Held?, _ goal: IssuanceGoal, at now: Int64) {
     // Whoever has corrected the settings need not wait, unless the authority has asked for that.
     if goal.request != request, embargo > now, embargoScope == goal.scope {
-      (problem, pauseEnd) = (problem ?? "the authority has asked for a pause", embargo)
+      problem = problem ?? "the authority has asked for a pause"
+      pauseEnd = embargo
     } else if goal.request != request {
-      (failures, problem, pauseEnd) = (0, nil, 0)
+      failures = 0
+      problem = nil
+      pauseEnd = 0
     }
     if found != held { advice = Advice() }
-    (request, issuer, server, secretVersion, held) = (goal.request, goal.issuer, goal.server, goal.secretVersion, found)
+    request = goal.request
+    issuer = goal.issuer
+    server = goal.server
+    secretVersion = goal.secretVersion
+    held = found
   }
 
   private mutating func take(_ window: Range<Int64>?, retryAfter: Int64?, at now: Int64, draw: Double) {
@@ -144,7 +154,9 @@ extension Issuance {
   private mutating func take(_ state: ACMEOrder, _ authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64) {
     guard var current = order else { return }
     if current.stumbles + current.failures > 0 { current.warning = nil }
-    (current.stumbles, current.failures, current.refusals) = (0, 0, 0)
+    current.stumbles = 0
+    current.failures = 0
+    current.refusals = 0
     order = current
     let valid = Set(authorizations.filter { $0.status == .valid }.map(\.name))
     let isProven = state.status != .pending && state.status != .invalid
@@ -227,24 +239,31 @@ extension Issuance {
       }
     }
     if current.stumbles > 0 || phase == .validated { current.warning = nil }
-    (current.phase, current.since, current.stumbles) = (phase, now, 0)
+    current.phase = phase
+    current.since = now
+    current.stumbles = 0
     order = current
   }
 
   private mutating func stumble(over error: ACMEProblem, _ goal: IssuanceGoal, at now: Int64) {
     if var current = order, error.mayPass(ofPlacedOrder: current.phase != .keyed), current.stumbles < ACMELimits.stumblesMax {
       pauseEnd = now + max(1 << Int64(current.stumbles), error.retryAfter ?? 0)
-      (current.warning, current.stumbles) = (error.text, current.stumbles + 1)
+      current.warning = error.text
+      current.stumbles += 1
       order = current
       return
     }
     let former: Order? = order
     fail(error.text, at: now)
     if let retryAfter = error.retryAfter {
-      (embargo, embargoScope, pauseEnd) = (now + retryAfter, goal.scope, max(pauseEnd, now + retryAfter))
+      embargo = now + retryAfter
+      embargoScope = goal.scope
+      pauseEnd = max(pauseEnd, now + retryAfter)
     }
     guard var kept = former, kept.mayBeSigned, now - kept.since < ACMELimits.issuanceMax else { return }
-    (kept.warning, kept.stumbles, kept.failures) = (error.text, 0, kept.failures + 1)
+    kept.warning = error.text
+    kept.stumbles = 0
+    kept.failures += 1
     if error.isRefusal { kept.refusals += 1 }
     if kept.refusals <= ACMELimits.refusalsMax { order = kept }
   }

@@ -12,7 +12,9 @@ public struct Issuance: Hashable, Sendable {
     public let identifier: String?
 
     public init(notBefore: Int64, notAfter: Int64, identifier: String?) {
-      (self.notBefore, self.notAfter, self.identifier) = (notBefore, notAfter, identifier)
+      self.notBefore = notBefore
+      self.notAfter = notAfter
+      self.identifier = identifier
     }
   }
 
@@ -76,7 +78,7 @@ public struct Issuance: Hashable, Sendable {
   public internal(set) var secretVersion: UInt64?
   /// Nil unless the Secret has a certificate that fits the request.
   public internal(set) var held: Held?
-  var advice: Advice = Advice()
+  var advice: Advice = .init()
   public internal(set) var order: Order?
   /// Values that are still in the DNS and have to go, and the issuer whose solvers have put them there.
   public internal(set) var leftovers: [Challenge] = []
@@ -123,7 +125,9 @@ public struct RenewalRule: Hashable, Sendable {
   let asksAuthority: Bool
 
   public init(before: Int64? = nil, percentage: Int? = nil, asksAuthority: Bool = true) {
-    (self.before, self.percentage, self.asksAuthority) = (before, percentage, asksAuthority)
+    self.before = before
+    self.percentage = percentage
+    self.asksAuthority = asksAuthority
   }
 
   /// A lead of the whole life or more would renew for ever.
@@ -142,7 +146,9 @@ public struct IssuanceGoal: Sendable {
     public let wait: Int64?
 
     public init(solver: Int, kinds: [ChallengeKind], wait: Int64? = nil) {
-      (self.solver, self.kinds, self.wait) = (solver, kinds, wait)
+      self.solver = solver
+      self.kinds = kinds
+      self.wait = wait
     }
   }
 
@@ -152,7 +158,7 @@ public struct IssuanceGoal: Sendable {
   let secretVersion: UInt64
   /// By name.
   public let ways: [String: Way]
-  public var renewal: RenewalRule = RenewalRule()
+  public var renewal: RenewalRule = .init()
   /// Of the account's key; nil while the account is not registered, or something else keeps orders from succeeding.
   public var thumbprint: String?
   /// Those of other certificates, of any account.
@@ -169,6 +175,10 @@ public struct IssuanceGoal: Sendable {
   public var orderName: String { "\(server) \(thumbprint ?? "") \(names)" }
 
   public init(request: String, issuer: String, server: String, secretVersion: UInt64, ways: [String: Way]) {
-    (self.request, self.issuer, self.server, self.secretVersion, self.ways) = (request, issuer, server, secretVersion, ways)
+    self.request = request
+    self.issuer = issuer
+    self.server = server
+    self.secretVersion = secretVersion
+    self.ways = ways
   }
 }

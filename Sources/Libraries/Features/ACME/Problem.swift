@@ -26,7 +26,8 @@ public struct ACMEProblem: Error, Hashable, Sendable {
     self.init(
       "the authority answers: \(words)", isTransient: status >= 500 || type == "badNonce" || type == "accountDoesNotExist")
     self.type = status == 429 ? "rateLimited" : type
-    (self.status, self.retryAfter) = (status, retryAfter)
+    self.status = status
+    self.retryAfter = retryAfter
   }
 
   /// Whether to repeat a step in a moment. A replica of the authority may not know a new order yet.

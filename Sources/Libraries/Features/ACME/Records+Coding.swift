@@ -35,13 +35,16 @@ extension JSONValue {
 extension Issuance {
   public init(record: [UInt8]) {
     let json = JSONValue(record: record)
-    (request, issuer, server) = (json.words("request"), json.words("issuer"), json.words("server"))
+    request = json.words("request")
+    issuer = json.words("issuer")
+    server = json.words("server")
     secretVersion = json["secretVersion"]?.unsigned
     if let start = json.time("notBefore"), let end = json.time("notAfter") {
       held = Held(notBefore: start, notAfter: end, identifier: json["identifier"]?.string)
     }
     if let start = json.time("windowStart"), let end = json.time("windowEnd"), start < end { advice.window = start..<end }
-    (advice.renewal, advice.nextQuestion) = (json.time("renewal"), json.time("nextQuestion") ?? 0)
+    advice.renewal = json.time("renewal")
+    advice.nextQuestion = json.time("nextQuestion") ?? 0
     if let item = json["order"], let phase = Phase(rawValue: item.words("phase")), let key = Base64.decode(item.words("key")) {
       order = Order(
         key: key, phase: phase, since: item.time("since") ?? 0, url: item.words("url"),
@@ -55,8 +58,11 @@ extension Issuance {
       Validation(name: $0.words("name"), time: $0.time("time") ?? 0, account: $0["account"]?.string ?? ofIssuer)
     }
     failedKind = ChallengeKind(rawValue: json.words("failedKind"))
-    (failures, problem) = (Int(json.time("failures") ?? 0), json["problem"]?.string)
-    (pauseEnd, embargo, issuedAt) = (json.time("pauseEnd") ?? 0, json.time("embargo") ?? 0, json.time("issuedAt") ?? 0)
+    failures = Int(json.time("failures") ?? 0)
+    problem = json["problem"]?.string
+    pauseEnd = json.time("pauseEnd") ?? 0
+    embargo = json.time("embargo") ?? 0
+    issuedAt = json.time("issuedAt") ?? 0
     embargoScope = json.words("embargoScope")
   }
 
@@ -91,10 +97,12 @@ extension Issuance {
 extension AccountRecord {
   public init(record: [UInt8]) {
     let json = JSONValue(record: record)
-    (request, url, thumbprint, problem) = (
-      json.words("request"), json["url"]?.string, json.words("thumbprint"), json["problem"]?.string
-    )
-    (failures, pauseEnd) = (Int(json.time("failures") ?? 0), json.time("pauseEnd") ?? 0)
+    request = json.words("request")
+    url = json["url"]?.string
+    thumbprint = json.words("thumbprint")
+    problem = json["problem"]?.string
+    failures = Int(json.time("failures") ?? 0)
+    pauseEnd = json.time("pauseEnd") ?? 0
     certificateVersion = json["certificateVersion"]?.unsigned
   }
 
@@ -114,7 +122,8 @@ public struct ServedChallenges: Hashable, Sendable {
   public let namespace: String?
 
   public init(_ challenges: [Issuance.Challenge], namespace: String?) {
-    (self.challenges, self.namespace) = (challenges, namespace)
+    self.challenges = challenges
+    self.namespace = namespace
   }
 
   public init(record: [UInt8]) {

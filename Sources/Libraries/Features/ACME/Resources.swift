@@ -25,7 +25,10 @@ public struct ACMEDirectory: Hashable, Sendable {
     guard let nonce = json["newNonce"]?.url, let account = json["newAccount"]?.url, let order = json["newOrder"]?.url else {
       throw ACMEProblem("the server's answer is no ACME directory: its URL mostly ends in /directory")
     }
-    (newNonce, newAccount, newOrder, renewalInfo) = (nonce, account, order, json["renewalInfo"]?.url)
+    newNonce = nonce
+    newAccount = account
+    newOrder = order
+    renewalInfo = json["renewalInfo"]?.url
     needsBinding = json["meta"]?["externalAccountRequired"] == .bool(true)
     if case .object(let names)? = json["meta"]?["profiles"] { profiles = names.keys.sorted() } else { profiles = [] }
   }
@@ -54,9 +57,9 @@ public struct ACMEOrder: Hashable, Sendable {
     let listed = json["authorizations"]?.array ?? []
     status = ACMEStatus(of: json)
     authorizations = listed.compactMap(\.url)
-    (finalize, certificate, problem) = (
-      json["finalize"]?.url, json["certificate"]?.url, json["error"].flatMap(ACMEProblem.words)
-    )
+    finalize = json["finalize"]?.url
+    certificate = json["certificate"]?.url
+    problem = json["error"].flatMap(ACMEProblem.words)
     guard authorizations.count == listed.count, listed.count <= ACMELimits.authorizationsMax else {
       throw ACMEProblem("the authority's order has too many authorizations, or one that is no https URL")
     }

@@ -22,7 +22,7 @@ final class BorderDriver: TurnHandler {
 
   let loop: EventLoop
   let surroundings: BorderRuntime.Surroundings
-  let nodes: NodeConnections = NodeConnections()
+  let nodes: NodeConnections = .init()
   private(set) var plan: BorderPlan
   private(set) var tls: Contexts
   private(set) var sites: [DNSLabel: PeerSite] = [:]
@@ -30,13 +30,15 @@ final class BorderDriver: TurnHandler {
   private(set) var isLeaving: Bool = false
   /// The process is about to end, and would cut off a stream that began now.
   private(set) var isClosed: Bool = false
-  private let port: BorderPort = BorderPort()
+  private let port: BorderPort = .init()
   private let settledAt: Instant = EventLoop.monotonicNow() + BorderLimits.settlingTime
-  private var observed: BorderObservation = BorderObservation()
+  private var observed: BorderObservation = .init()
   private var isObserving: Bool = false
 
   init(_ plan: BorderPlan, on loop: EventLoop, in surroundings: BorderRuntime.Surroundings) throws(TLSError) {
-    (self.plan, self.loop, self.surroundings) = (plan, loop, surroundings)
+    self.plan = plan
+    self.loop = loop
+    self.surroundings = surroundings
     tls = try Contexts(plan)
     exported = plan.news.routes(into: plan.site)
   }
@@ -120,8 +122,9 @@ final class BorderDriver: TurnHandler {
 
   func turnEnded() {
     isObserving = false
-    var seen: BorderObservation = BorderObservation()
-    (seen.sites, seen.problem) = (sites.mapValues(\.observation), port.problem)
+    var seen = BorderObservation()
+    seen.sites = sites.mapValues(\.observation)
+    seen.problem = port.problem
     guard seen != observed else { return }
     observed = seen
     surroundings.observed(seen)

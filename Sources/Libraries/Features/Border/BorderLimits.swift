@@ -21,7 +21,7 @@ enum BorderLimits {
   static let greetingTime: Duration = .seconds(3)
   /// For the answer to a CONNECT. By default the caller has given up long before.
   static let openingTime: Duration = .seconds(10)
-  static let redialling: Backoff = Backoff(from: .milliseconds(100), upTo: .seconds(1))
+  static let redialling: Backoff = .init(from: .milliseconds(100), upTo: .seconds(1))
   static let redialAfterRefusal: Duration = .seconds(5)
 
   static let tick: Duration = .milliseconds(200)

@@ -11,7 +11,9 @@ public struct BorderPlan: Sendable {
     public let secret: [UInt8]?
 
     public init(_ record: SiteRecord, key: [UInt8]?, secret: [UInt8]?) {
-      (self.record, self.key, self.secret) = (record, key, secret)
+      self.record = record
+      self.key = key
+      self.secret = secret
     }
   }
 
@@ -31,19 +33,23 @@ public struct BorderPlan: Sendable {
   public var isDraining: Bool = false
   public var listenAddresses: [SocketAddress] = []
   public var peers: [DNSLabel: Peer] = [:]
-  public var news: SiteAdvertisement = SiteAdvertisement()
+  public var news: SiteAdvertisement = .init()
   /// See `DomainRule`.
   public var takenDomains: Set<String> = []
 
   public init(site: DNSLabel, trustDomain: String, node: NodeName, identity: TLSIdentity, trust: TrustBundle) {
-    (self.site, self.trustDomain, self.node, self.identity, self.trust) = (site, trustDomain, node, identity, trust)
+    self.site = site
+    self.trustDomain = trustDomain
+    self.node = node
+    self.identity = identity
+    self.trust = trust
   }
 }
 
 /// What a border has seen.
 public struct BorderObservation: Sendable, Equatable {
   public struct Site: Sendable, Equatable {
-    public var status: LinkStatus = LinkStatus()
+    public var status: LinkStatus = .init()
     /// Nil without a link.
     public var news: SiteAdvertisement?
     public var enrolment: Enrolment?

@@ -13,14 +13,16 @@ public final class BorderRuntime: Sendable {
       lookUp: @escaping @Sendable (String, @escaping @Sendable ([IPAddress]) -> Void) -> Void,
       wallMilliseconds: @escaping @Sendable () -> UInt64, observed: @escaping @Sendable (BorderObservation) -> Void
     ) {
-      (self.lookUp, self.wallMilliseconds, self.observed) = (lookUp, wallMilliseconds, observed)
+      self.lookUp = lookUp
+      self.wallMilliseconds = wallMilliseconds
+      self.observed = observed
     }
   }
 
   private let driver: LoopBound<BorderDriver>
 
   public init(_ plan: BorderPlan, in surroundings: Surroundings) throws {
-    let loop: EventLoop = try EventLoop(name: "border")
+    let loop = try EventLoop(name: "border")
     driver = LoopBound(try BorderDriver(plan, on: loop, in: surroundings), on: loop)
     try loop.start()
     post { $0.start() }

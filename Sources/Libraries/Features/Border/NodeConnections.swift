@@ -75,11 +75,11 @@ final class NodeConnections {
   }
 
   private func addLane(_ role: HTTP2Role, over wire: Wire, expecting expected: NodeName?, _ driver: BorderDriver) -> Lane {
-    let lane: Lane = Lane(role, over: wire, isDialler: role == .client, on: driver.loop)
+    let lane = Lane(role, over: wire, isDialler: role == .client, on: driver.loop)
     let timer: TimerToken = driver.loop.schedule(after: BorderLimits.greetingTime) { wire.close("no handshake") }
     lane.opened = { [self] in
       driver.loop.cancel(timer)
-      let seconds: Int64 = Int64(clamping: driver.surroundings.wallMilliseconds() / 1000)
+      let seconds = Int64(clamping: driver.surroundings.wallMilliseconds() / 1000)
       let identity: SPIFFEID? = try? driver.plan.trust.verifyNode(
         chain: wire.session?.peerChain ?? [], at: seconds, as: role == .server ? .client : .server)
       guard let node = identity?.node, node == expected ?? node else { return wire.close("no node of this site") }

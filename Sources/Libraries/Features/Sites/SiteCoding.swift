@@ -46,7 +46,7 @@ extension ByteReader {
 
 extension ByteWriter {
   static func bytes(_ write: (inout ByteWriter) -> Void) -> [UInt8] {
-    var writer: ByteWriter = ByteWriter()
+    var writer = ByteWriter()
     write(&writer)
     return writer.bytes
   }
@@ -70,13 +70,16 @@ public struct FrameBuffer: Sendable {
   public var rest: [UInt8] { Array(bytes[start...]) }
 
   public mutating func append(_ more: some Sequence<UInt8>) {
-    if start > 0 { (bytes, start) = (rest, 0) }
+    if start > 0 {
+      bytes = rest
+      start = 0
+    }
     bytes += more
   }
 
   /// Nil until the frame is whole. One that is too long is refused by its length alone.
   public mutating func next(bytesMax: Int) throws(ByteError) -> [UInt8]? {
-    var reader: ByteReader = ByteReader(bytes[start...])
+    var reader = ByteReader(bytes[start...])
     do throws(ByteError) {
       let length: UInt64 = try reader.varint()
       guard length <= bytesMax else { throw .tooLong }

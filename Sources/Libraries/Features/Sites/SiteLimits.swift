@@ -44,8 +44,8 @@ public struct NewsLimits: Sendable {
   let authorityBytes: Int
 
   /// About 5,000 workloads with a few labels each, and 1,000 nodes that all renew their CAs at once.
-  public static let site: NewsLimits = NewsLimits(
+  public static let site: NewsLimits = .init(
     services: 500, serviceBytes: 512 << 10, authorities: 2_100, authorityBytes: 1_280 << 10)
-  public static let guest: NewsLimits = NewsLimits(
+  public static let guest: NewsLimits = .init(
     services: 32, serviceBytes: 32 << 10, authorities: 16, authorityBytes: 32 << 10)
 }

@@ -14,7 +14,11 @@ public struct Trial: Hashable, Sendable {
       self.init(key: put.key, bytes: put.bytes, base: control.objects[put.key]?.version ?? .zero)
     }
 
-    fileprivate init(key: RecordKey, bytes: [UInt8], base: LogIndex) { (self.key, self.bytes, self.base) = (key, bytes, base) }
+    fileprivate init(key: RecordKey, bytes: [UInt8], base: LogIndex) {
+      self.key = key
+      self.bytes = bytes
+      self.base = base
+    }
 
     /// `AuthorizationPolicy default/ratings`
     public var name: String { "\(key.kind) \(key.namespace.isEmpty ? "" : key.namespace + "/")\(key.name)" }
@@ -36,9 +40,12 @@ public struct Trial: Hashable, Sendable {
 
   /// - Parameter seconds: rounded up to whole steps.
   public init(number: UInt64, seconds: Int, on selection: TrialSelection, scope: TrialScope, objects: [Object]) {
-    (self.number, self.scope, self.objects) = (number, scope, objects)
+    self.number = number
+    self.scope = scope
+    self.objects = objects
     steps = (seconds + TrialLimits.stepSeconds - 1) / TrialLimits.stepSeconds
-    (lives, baseline) = (selection.lives, selection.baseline)
+    lives = selection.lives
+    baseline = selection.baseline
     uncovered = Array(selection.uncovered.filter(\.fitsRecord).prefix(TrialLimits.uncoveredMax))
     furtherUncovered = selection.uncovered.count - uncovered.count
   }
@@ -102,7 +109,8 @@ extension Trial {
       allowsUntried = true
       return
     }
-    (allowsUntried, furtherUncovered) = (try reader.bool(), try reader.count(max: Int(Int32.max)))
+    allowsUntried = try reader.bool()
+    furtherUncovered = try reader.count(max: Int(Int32.max))
     for _ in 0..<(try reader.count(max: TrialLimits.uncoveredMax)) { uncovered.append(try TrialPair(from: &reader)) }
   }
 

@@ -81,7 +81,8 @@ struct TrialComparison: Sendable {
   func untried(hasMoved: (TrialPair) -> Bool) -> [TrialPair] {
     let successors = own.keys.filter { scope.contains($0) && hasGrown($0, by: \.successes) }
     let working = own.filter { scope.contains($0.key) && $0.value.successes > $0.value.total / 2 }.keys
-    let (grown, busy) = (Set(successors.map(\.countingEnd)), Set(working.map(\.countingEnd)))
+    let grown = Set(successors.map(\.countingEnd))
+    let busy = Set(working.map(\.countingEnd))
     return expected.filter { pair in
       guard !seen.contains(pair) else { return false }
       return past[pair] == nil || !(grown.contains(pair.countingEnd) || busy.contains(pair.countingEnd) && hasMoved(pair))

@@ -12,7 +12,7 @@ public struct TrialCounters: Sendable {
     var failures: UInt32 = 0
     /// A refused request is among `failures`, too; a refused connection only here.
     var refusals: UInt32 = 0
-    var answers: AnswerCounts = AnswerCounts()
+    var answers: AnswerCounts = .init()
 
     var tally: Tally {
       let failed = UInt64(max(failures, refusals))
@@ -31,13 +31,15 @@ public struct TrialCounters: Sendable {
   private struct Recent: Sendable {
     var periods: InlineArray<5, Counts> = InlineArray(repeating: Counts())
     /// The last two steps outside trials; the later one has the number `step`.
-    var earlier: Counts = Counts()
-    var later: Counts = Counts()
+    var earlier: Counts = .init()
+    var later: Counts = .init()
     var step: UInt64 = 0
 
     mutating func advance(to current: UInt64) {
       guard current > step else { return }
-      (earlier, later, step) = (current == step + 1 ? later : Counts(), Counts(), current)
+      earlier = current == step + 1 ? later : Counts()
+      later = Counts()
+      step = current
     }
 
     func past(of pair: TrialPair, at current: UInt64) -> TrialAnswer.Count {

@@ -6,9 +6,9 @@ struct TrialEvidence: Sendable {
   typealias Tallies = [TrialPair: Tally]
 
   private struct Case: Sendable {
-    var judge: Judge = Judge()
+    var judge: Judge = .init()
     /// The steps in which the other nodes were the baseline.
-    var others: Tally = Tally()
+    var others: Tally = .init()
     /// The part of a failure that the past has not yet been given.
     var owed: Double = 0
   }
@@ -20,8 +20,8 @@ struct TrialEvidence: Sendable {
   private(set) var silence: TrialSilence
   private var cases: [TrialPair: Case] = [:]
   /// Of the pairs that the change concerns.
-  private(set) var candidate: Tally = Tally()
-  private(set) var baseline: Tally = Tally()
+  private(set) var candidate: Tally = .init()
+  private(set) var baseline: Tally = .init()
 
   /// - Parameter past: of the trial nodes, before the trial.
   init(scope: TrialScope, past: [TrialAnswer.Count]) {

@@ -104,7 +104,8 @@ public struct TrialJudge: Sendable {
   /// A request is counted when it ends, which one that hangs may not do in time. Long polls are there before the trial, too.
   private func hanging(_ own: [TrialAnswer]) -> String? {
     let series = own.compactMap(\.unanswered).map { $0.prefix(judgedSteps + 1).map(Double.init) }
-    let (before, during) = (series.compactMap(\.first).reduce(0, +), series.flatMap { $0.dropFirst() }.reduce(0, +))
+    let before = series.compactMap(\.first).reduce(0, +)
+    let during = series.flatMap { $0.dropFirst() }.reduce(0, +)
     let steps = (1...judgedSteps).count { step in series.contains { $0.count > step && $0[step] > 0 } }
     guard steps >= TrialLimits.comparedStepsMin - 1, during > 3 * before * Double(judgedSteps),
       during >= max(10, Regression.tolerance * Double(evidence?.candidate.requests ?? 0))
@@ -119,7 +120,8 @@ public struct TrialJudge: Sendable {
     let own = trial.nodes.compactMap { answers[$0] }
     if evidence == nil {
       let past = own.flatMap { $0.past ?? [] }
-      (evidence, comparison) = (TrialEvidence(scope: trial.scope, past: past), TrialComparison(of: trial, past: past))
+      evidence = TrialEvidence(scope: trial.scope, past: past)
+      comparison = TrialComparison(of: trial, past: past)
     }
     let living = trial.baseline.filter { answers[$0.key] != nil || !gone.contains($0.key) }
     let silent = living.filter { answers[$0.key]?.ageMilliseconds == nil && $0.value > 0 }
@@ -134,12 +136,14 @@ public struct TrialJudge: Sendable {
     }
     let closed = (own + others).map(\.steps.count).min() ?? 0
     for step in 0..<min(closed, trial.steps - judgedSteps) where harm == nil {
-      let (tried, compared) = (own.flatMap { $0.steps[step] }, others.flatMap { $0.steps[step] })
+      let tried = own.flatMap { $0.steps[step] }
+      let compared = others.flatMap { $0.steps[step] }
       evidence?.observe(trialNodes: TrialEvidence.sum(tried), others: TrialEvidence.sum(compared))
       comparison?.observe(trialNodes: tried, others: compared)
       judgedSteps += 1
       if let worst = evidence?.worst(on: names), worst.doubt >= Judge.takeBackDoubt {
-        (harm, blamesRequests) = (worst.sentence, true)
+        harm = worst.sentence
+        blamesRequests = true
       }
       if harm == nil, judgedSteps >= TrialLimits.comparedStepsMin, let regression = comparison?.regression(on: names) {
         harm = regression + (comparison?.latency(on: names) ?? "")

@@ -16,14 +16,16 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
   }
 
   /// In place of the service, for requests that ended before a route led to one.
-  public static let nowhere: Party = Party(name: "")
+  public static let nowhere: Party = .init(name: "")
 
   public let side: Side
   public let caller: Party
   public let called: Party
 
   public init(_ side: Side, from caller: Party, to called: Party) {
-    (self.side, self.caller, self.called) = (side, caller, called)
+    self.side = side
+    self.caller = caller
+    self.called = called
   }
 
   public static func < (a: TrialPair, b: TrialPair) -> Bool {
@@ -81,7 +83,10 @@ public struct TrialScope: Hashable, Sendable {
     let name: String
 
     public init(_ side: TrialPair.Side, from callerNamespace: String = "", to namespace: String = "", _ name: String = "") {
-      (self.side, self.callerNamespace, self.namespace, self.name) = (side, callerNamespace, namespace, name)
+      self.side = side
+      self.callerNamespace = callerNamespace
+      self.namespace = namespace
+      self.name = name
     }
 
     fileprivate var texts: [String] { [callerNamespace, namespace, name] }

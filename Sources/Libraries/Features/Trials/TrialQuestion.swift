@@ -14,7 +14,11 @@ public struct TrialQuestion: Hashable, Sendable, Codable {
 
   public var isBeforeTrial: Bool { scope != nil }
 
-  init(trial: UInt64, from step: Int, wantsPast: Bool) { (number, firstStep, self.wantsPast) = (trial, step, wantsPast) }
+  init(trial: UInt64, from step: Int, wantsPast: Bool) {
+    number = trial
+    firstStep = step
+    self.wantsPast = wantsPast
+  }
 }
 
 public struct TrialAnswer: Hashable, Sendable, Codable {
@@ -48,7 +52,9 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
   var past: [Count]?
 
   public mutating func add(life: UInt64, served: UInt64?, trouble: String?) {
-    (self.life, self.served, self.trouble) = (life, served, trouble)
+    self.life = life
+    self.served = served
+    self.trouble = trouble
   }
 
   /// A worker node's answer without its claims about calls between other namespaces.
@@ -57,7 +63,9 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
       counts.filter { namespaces.contains(($0.pair.side == .received ? $0.pair.called : $0.pair.caller).namespace) }
     }
     var answer = self
-    (answer.steps, answer.past, answer.pairs) = (steps.map(own), past.map(own), pairs.map(own))
+    answer.steps = steps.map(own)
+    answer.past = past.map(own)
+    answer.pairs = pairs.map(own)
     return answer
   }
 }

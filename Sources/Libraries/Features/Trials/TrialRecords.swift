@@ -33,7 +33,8 @@ public struct TrialRecords: Sendable {
   // MARK: Entries
 
   public func begin(_ trial: Trial, by author: String, at milliseconds: UInt64) -> AuxiliaryChange {
-    let (earlier, key) = (statuses, Self.statusKey(trial.number))
+    let earlier = statuses
+    let key = Self.statusKey(trial.number)
     let status = TrialStatus(trial, by: author, at: milliseconds, after: earlier.last)
     var change = AuxiliaryChange()
     change.puts = [ObjectPut(key: Self.runningKey, bytes: trial.encoded()), ObjectPut(key: key, bytes: status.encoded())]
@@ -47,7 +48,8 @@ public struct TrialRecords: Sendable {
   public func entry(for ruling: TrialRuling, of trial: Trial, at milliseconds: UInt64) -> AuxiliaryChange? {
     guard var status = runningStatus, status.number == trial.number else { return nil }
     let before = status
-    (status.judgedSeconds, status.reason) = (max(before.judgedSeconds, ruling.judgedSeconds), TrialStatus.cut(ruling.reason))
+    status.judgedSeconds = max(before.judgedSeconds, ruling.judgedSeconds)
+    status.reason = TrialStatus.cut(ruling.reason)
     switch ruling.decision {
     case .drop:
       status.blamesRequests = ruling.blamesRequests
@@ -75,7 +77,8 @@ public struct TrialRecords: Sendable {
 
   private func end(_ status: TrialStatus, as phase: TrialStatus.Phase, at milliseconds: UInt64) -> AuxiliaryChange {
     var status = status
-    (status.phase, status.ended) = (phase, milliseconds)
+    status.phase = phase
+    status.ended = milliseconds
     var change = write(status)
     change.deletes = [Self.runningKey]
     return change

@@ -9,13 +9,17 @@ public struct TrialSeat: Sendable {
   private var served: (trial: Trial, until: Instant)?
 
   /// - Parameter life: the incarnation of the process.
-  public init(node: NodeName, life: UInt64) { (self.node, self.life) = (node, life) }
+  public init(node: NodeName, life: UInt64) {
+    self.node = node
+    self.life = life
+  }
 
   /// The trial to serve now. One that has been given up never comes back.
   public mutating func trial(in control: ControlState, at now: Instant) -> Trial? {
     let records = TrialRecords(control)
     if records.beginning != beginning {
-      (beginning, served) = (records.beginning, nil)
+      beginning = records.beginning
+      served = nil
       if let trial = records.running, trial.lives[node] == life {
         served = (trial, now + .seconds(trial.seconds) + TrialLimits.grace)
       }

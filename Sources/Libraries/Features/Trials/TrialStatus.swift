@@ -29,7 +29,10 @@ public struct TrialStatus: Hashable, Sendable {
   private let earlier: [UInt64]
 
   init(_ trial: Trial, by author: String, at milliseconds: UInt64, after previous: TrialStatus?) {
-    (number, self.author, seconds, began) = (trial.number, author, trial.seconds, milliseconds)
+    number = trial.number
+    self.author = author
+    seconds = trial.seconds
+    began = milliseconds
     nodes = trial.nodes.map(\.string)
     objects = trial.objects.prefix(TrialLimits.namedObjectsMax).map(\.name)
     objectCount = trial.objects.count

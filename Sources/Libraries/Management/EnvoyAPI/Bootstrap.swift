@@ -17,7 +17,9 @@ public struct Bootstrap {
 
   /// - Parameter directory: holds the files of the client.
   public init(socket: String, directory: String, id: String) {
-    (self.socket, self.directory, self.id) = (socket, directory, id)
+    self.socket = socket
+    self.directory = directory
+    self.id = id
   }
 
   public var grpc: [UInt8] {

@@ -124,7 +124,8 @@ public actor XDSServer {
   }
 
   private nonisolated func discover(_ call: GRPCExchange, for owner: Registrar) async {
-    let (id, isDelta) = (ObjectIdentifier(call), call.method == Method.delta)
+    let id = ObjectIdentifier(call)
+    let isDelta = call.method == Method.delta
     await add(call, of: owner, isDelta: isDelta)
     while let message = await call.receive() {
       if let request = try? DiscoveryRequest(parsing: message, isDelta: isDelta) {
@@ -178,7 +179,10 @@ public actor XDSServer {
 
   private func remove(_ id: ObjectIdentifier) {
     clients[id] = nil
-    if clients.isEmpty { (catalog, latestSubscriptions) = (nil, [:]) }
+    if clients.isEmpty {
+      catalog = nil
+      latestSubscriptions = [:]
+    }
   }
 
   private func receive(_ request: DiscoveryRequest, from id: ObjectIdentifier) {

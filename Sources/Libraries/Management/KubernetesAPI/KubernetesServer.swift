@@ -98,7 +98,8 @@ public struct KubernetesServer: Sendable {
   }
 
   private func user(of credential: APICredential) throws -> APIUser {
-    let (rights, name) = (node.cluster.view.control.rights, node.cluster.local.name)
+    let rights = node.cluster.view.control.rights
+    let name = node.cluster.local.name
     guard !rights.isWorker(name) else {
       throw StatusError(.unavailable, "\(name) is a worker node, which serves no Kubernetes API; use a control node")
     }
@@ -158,7 +159,8 @@ public struct KubernetesServer: Sendable {
   }
 
   private func response(to request: ResourceRequest, _ user: APIUser, _ catalog: Catalog) async throws -> HTTPResponse {
-    let (resource, representation) = (request.resource, try Representation(request))
+    let resource = request.resource
+    let representation = try Representation(request)
     func response(_ object: APIObject, status: Int = 200) -> HTTPResponse {
       // The response to a write would otherwise be a way to read a Secret.
       let mayRead = user.denial(of: .get, on: resource, request.objectName) == nil

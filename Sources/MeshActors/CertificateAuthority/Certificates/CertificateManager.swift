@@ -30,7 +30,7 @@ public actor CertificateManager {
   private var trust: TrustBundle
   private var schedule: RenewalSchedule
   private var troubles = Troubles()
-  private let news: Wakeup = Wakeup()
+  private let news: Wakeup = .init()
   /// The authority that an operator has brought.
   private var secret = AuthoritySecret()
   /// The roots of the operator's former authorities. They are kept until no certificate needs them.
@@ -99,7 +99,7 @@ public actor CertificateManager {
   }
 
   /// The pauses between attempts. Each attempt costs the CA a signature, and nodes that start together all wait for it.
-  private static let retries: Backoff = Backoff(from: .milliseconds(50), upTo: .milliseconds(250))
+  private static let retries: Backoff = .init(from: .milliseconds(50), upTo: .milliseconds(250))
 
   private var isAtRest: Bool {
     !isSelfIssued && !awaitsCertificates && troubles.isEmpty && renewedAuthority == nil && !cluster.view.hasRenewedAuthorities

@@ -23,7 +23,7 @@ struct LeafIssuers {
         // `.max` stands for a mix of issuers, so that no CA counts as the only one in use.
         leaves.contains { isOfOperator($0) } ? .max : 0
       }
-    var use: AuthorityUse = AuthorityUse(trusted: trusted, certified: certified)
+    var use = AuthorityUse(trusted: trusted, certified: certified)
     use.issuers = IssuerRule.issuers(of: leaves)
     return use
   }

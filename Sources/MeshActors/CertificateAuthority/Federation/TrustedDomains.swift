@@ -31,7 +31,10 @@ public struct TrustedDomains: Sendable {
     _ bundles: SPIFFEBundleCache.Holdings,
     after old: TrustedDomains?
   ) {
-    (self.own, self.trust, self.written, self.bundles) = (own ?? trust.trustDomain, trust, written, bundles.version)
+    self.own = own ?? trust.trustDomain
+    self.trust = trust
+    self.written = written
+    self.bundles = bundles.version
     if let old, isSame(as: old) {
       domains = old.domains
       return

@@ -44,7 +44,8 @@ public struct CertificateRecords: Sendable {
 
   private static func plan(of control: ControlState) -> CertificatePlan {
     guard control.objects.keys.contains(where: { $0.group == CertManager.group }) else { return CertificatePlan() }
-    let (kinds, classes) = (Set(CertificatePlan.kinds.map(\.rawValue)), RecordKey(AdoptedClasses.key))
+    let kinds = Set(CertificatePlan.kinds.map(\.rawValue))
+    let classes = RecordKey(AdoptedClasses.key)
     let objects = control.objects.inKeyOrder { kinds.contains($0.kind) || $0 == classes }.compactMap { _, stored in
       (try? MeshObject.decode(canonical: stored.bytes)).map { StoredObject($0, created: stored.created.number) }
     }

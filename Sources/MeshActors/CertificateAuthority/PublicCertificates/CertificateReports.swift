@@ -13,7 +13,9 @@ public struct CertificateReports: Sendable {
 
   /// - Parameter now: seconds since 1970.
   public init(_ view: ClusterView, at now: Int64) {
-    (ledger, self.view, self.now) = (CertificateRecords(view.control), view, now)
+    ledger = CertificateRecords(view.control)
+    self.view = view
+    self.now = now
   }
 
   public var all: [CertificateReport] { ledger.plan.certificates.keys.sorted().compactMap(report) }
@@ -67,12 +69,13 @@ public struct CertificateReports: Sendable {
     let issuance = stored.request == goal.request ? stored : Issuance()
     let version = ledger.version(of: certificate.secret)
     if let held = issuance.held, issuance.secretVersion ?? version == version {
-      (report.notBefore, report.notAfter, report.renewalTime) = (
-        held.notBefore, held.notAfter, issuance.renewalTime(goal.renewal)
-      )
+      report.notBefore = held.notBefore
+      report.notAfter = held.notAfter
+      report.renewalTime = issuance.renewalTime(goal.renewal)
       report.ready = now < held.notAfter
     }
-    (report.failures, report.problem) = (issuance.failures, issuance.problem)
+    report.failures = issuance.failures
+    report.problem = issuance.problem
     guard issuance.order != nil || report.renewalTime ?? 0 <= now else { return report }
     if let reason = standstill ?? ledger.hindrance(to: certificate, in: view) {
       // A pending registration is progress and no problem, since it takes only moments.

@@ -37,7 +37,8 @@ package struct IssuedSecrets {
   package func value(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer, usually name: String = "") throws
     -> [UInt8]
   {
-    let (key, name) = (issuer.secret(reference), reference.key ?? name)
+    let key = issuer.secret(reference)
+    let name = reference.key ?? name
     guard let secret = open(key)?.secret else { throw ACMEProblem("there is no \(key)") }
     guard let value = secret.data[name] else { throw ACMEProblem("the \(key) has no value '\(name)'") }
     return value

@@ -26,7 +26,8 @@ enum CertificateWarnings {
     // Line and column are dropped: they refer to the stored text, not to the user's file.
     return findings.map { finding in
       var finding = finding
-      (finding.line, finding.column) = (0, 0)
+      finding.line = 0
+      finding.column = 0
       return finding
     }
   }

@@ -86,9 +86,13 @@ extension ConfigChange: Codable {
       dryRun: isDryRun, namespace: namespace, isNamespaceFixed: isNamespaceFixed, author: author,
       expectedRevision: expectedRevision, requestHigh: id.high, requestLow: id.low)
     switch operation {
-    case .apply(let sources, let isStrict): (form.sources, form.isStrict) = (sources, isStrict)
+    case .apply(let sources, let isStrict):
+      form.sources = sources
+      form.isStrict = isStrict
     case .delete(let names, let sources, let ignoresMissing):
-      (form.deletes, form.sources, form.deletesSources) = (names, sources, !sources.isEmpty)
+      form.deletes = names
+      form.sources = sources
+      form.deletesSources = !sources.isEmpty
       form.ignoresMissing = ignoresMissing
     case .rollBack(let revision): form.rollbackTo = revision
     }

@@ -30,7 +30,8 @@ struct PendingConfiguration {
   }
 
   mutating func forget() {
-    (state, underWay) = (nil, 0)
+    state = nil
+    underWay = 0
     generation &+= 1
   }
 }

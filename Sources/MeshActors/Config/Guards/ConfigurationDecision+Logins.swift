@@ -26,7 +26,7 @@ extension ConfigurationDecision {
       guard let object = try? MeshObject.decode(canonical: put.bytes, opening: cluster.secrets.open) else { continue }
       objects[object.key] = StoredObject(object, created: control.objects[put.key]?.created.number ?? .max)
     }
-    let attachments: LoginAttachments = LoginAttachments(CompileBudget.fitting(Array(objects.values), domain: ""), teams: teams)
+    let attachments = LoginAttachments(CompileBudget.fitting(Array(objects.values), domain: ""), teams: teams)
 
     let known: Set<Finding> = Set(LoginAttachments(CompileBudget.fitting(before, domain: ""), teams: teams).findings)
     let namespaces: Set<String> = Set((puts.map(\.key) + deletes).map(\.namespace))

@@ -14,7 +14,7 @@ public struct GuardSurvey: Sendable {
   private let settings: ReferenceRules.Settings
 
   package init(_ view: ClusterView, _ known: GuardObjects, _ mesh: MeshSettings, _ sites: [SiteView]) {
-    var settings: ReferenceRules.Settings = ReferenceRules.Settings(registeredIn: view, domain: mesh.domain)
+    var settings = ReferenceRules.Settings(registeredIn: view, domain: mesh.domain)
     settings.isolatesTenants = view.control.settings.isolatesTenants ?? mesh.isolatesTenants
     settings.teams = view.control.rights.teamNames
     self.settings = settings.importing(from: sites)
@@ -61,7 +61,9 @@ package final class GuardObjects: SnapshotInput {
       known.revision = round.control.revision
       let new: [StoredObject]
       switch round.objects {
-      case .everything(let objects): (known.objects, new) = ([:], objects)
+      case .everything(let objects):
+        known.objects = [:]
+        new = objects
       case .some(let gone, let put):
         for key in gone { known.objects[key] = nil }
         new = put

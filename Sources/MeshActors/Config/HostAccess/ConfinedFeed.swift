@@ -36,7 +36,8 @@ public struct ConfinedFeed: Sendable {
   mutating func confine(_ change: DecodedObjects.Change, under rights: Rights) -> DecodedObjects.Change {
     switch change {
     case .everything(let all):
-      (objects, closed) = ([:], [:])
+      objects = [:]
+      closed = [:]
       _ = take(all, gone: [MeshConfiguration.key], rights)
       return .everything(all.map { confined($0) })
     case .some(let gone, var put):
@@ -51,7 +52,10 @@ public struct ConfinedFeed: Sendable {
   private mutating func take(_ put: [StoredObject], gone: [ObjectKey], _ rights: Rights) -> Bool {
     var new = HostConfinement(rules.grants, rights)
     new.rootNamespace = rules.rootNamespace
-    for key in gone { (objects[key], closed[key]) = (nil, nil) }
+    for key in gone {
+      objects[key] = nil
+      closed[key] = nil
+    }
     for object in put where object.key.kind.mayUseHost { objects[object.key] = object }
     let settings = put.first { $0.key == MeshConfiguration.key }
     if settings != nil || gone.contains(MeshConfiguration.key) { new = new.under(meshSettings: settings?.object) }
@@ -60,7 +64,8 @@ public struct ConfinedFeed: Sendable {
   }
 
   private mutating func confined(_ stored: StoredObject) -> StoredObject {
-    let (key, rules) = (stored.key, rules)
+    let key = stored.key
+    let rules = rules
     var first: HostUse?
     defer { closed[key] = first }
     guard key.kind.mayUseHost, rules.confines(key.namespace) else { return stored }

@@ -20,7 +20,8 @@ public struct ObjectReach: Sendable {
   private let nodes: @Sendable () async -> AddressRule.Nodes
 
   init(confinement: @escaping @Sendable () -> HostConfinement, nodes: @escaping @Sendable () async -> AddressRule.Nodes) {
-    (self.confinement, self.nodes) = (confinement, nodes)
+    self.confinement = confinement
+    self.nodes = nodes
   }
 
   /// - Parameter interfaces: the present addresses of this host.
@@ -45,7 +46,7 @@ public struct ObjectReach: Sendable {
 
   private static func nodes(of cluster: ClusterRuntime, own: [IPAddress], _ listeners: [ListenerStatus]) -> AddressRule.Nodes {
     let view: ClusterView = cluster.view
-    var nodes: AddressRule.Nodes = AddressRule.Nodes()
+    var nodes = AddressRule.Nodes()
     nodes.addresses = Set(own + view.members.flatMap(\.hosts.all).compactMap { IPAddress($0) })
     for status in listeners {
       guard case .gateway = status.listener.kind, case .ip(let address, let port)? = status.address, webPorts.contains(port)

@@ -36,7 +36,10 @@ public struct AuditedCommand: Sendable {
   /// Whether nodes propose the command by themselves all the time. Only the refusal of such a command is audited.
   private(set) var isRoutine = false
 
-  init(_ action: String, name: String = "") { (self.action, self.name) = (action, name) }
+  init(_ action: String, name: String = "") {
+    self.action = action
+    self.name = name
+  }
 
   init(_ command: ControlCommand) {
     switch command {

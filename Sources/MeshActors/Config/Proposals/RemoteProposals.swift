@@ -16,7 +16,10 @@ public final class RemoteProposals: Sendable {
   private let decided: RemoteDecision.Report
   private let budgets = Mutex<[NodeName: AuditBudget]>([:])
 
-  init(cluster: ClusterRuntime, decided: @escaping RemoteDecision.Report) { (self.cluster, self.decided) = (cluster, decided) }
+  init(cluster: ClusterRuntime, decided: @escaping RemoteDecision.Report) {
+    self.cluster = cluster
+    self.decided = decided
+  }
 
   public static func forward(using system: SocketActorSystem) -> ClusterRuntime.Forward {
     { command, leader, deadline in

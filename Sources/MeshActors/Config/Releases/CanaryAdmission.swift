@@ -21,7 +21,9 @@ struct CanaryAdmission {
     _ decided: ConfigurationDecision, of change: ConfigChange, on control: ControlState, at now: UInt64,
     workloads: @escaping (String) -> [WorkloadRecord]
   ) {
-    (decision, auxiliary, self.control) = (decided, change.auxiliary, control)
+    decision = decided
+    auxiliary = change.auxiliary
+    self.control = control
     admitCanaries()
     var selectors = SelectorChanges(decided, on: control, workloads: workloads)
     for put in decided.puts where put.key.isOf(.service) && decided.reply.isAccepted {

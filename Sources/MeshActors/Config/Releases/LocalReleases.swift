@@ -12,8 +12,8 @@ public final class LocalReleases: SnapshotInput {
     var plan: ReleasePlan?
     var versions: [RecordKey: LogIndex] = [:]
     var split: ReleaseSplit?
-    let counts: ReleaseCounts = ReleaseCounts()
-    var ledger: ReleaseCounters = ReleaseCounters()
+    let counts: ReleaseCounts = .init()
+    var ledger: ReleaseCounters = .init()
     var closed: UInt64 = 0
 
     mutating func close(step: UInt64) {
@@ -56,7 +56,10 @@ public final class LocalReleases: SnapshotInput {
     let release = record.release
     var next = old.flatMap { $0.record.release.began == release.began ? $0 : nil } ?? Followed(record: record)
     if next.record.release.weight != release.weight { next.ledger.resume() }
-    (next.record, next.plan, next.versions, next.split) = (record, record.plan(in: control), record.versions(in: control), nil)
+    next.record = record
+    next.plan = record.plan(in: control)
+    next.versions = record.versions(in: control)
+    next.split = nil
     if let plan = next.plan, release.phase.isUnderWay, release.weight > 0 {
       next.split = ReleaseSplit(
         weight: release.weight, canaryName: release.names.candidate, slowAfter: plan.slowAfter, counts: next.counts)

@@ -11,7 +11,10 @@ public struct ReleaseRecord: Sendable {
   public let service: ObjectKey
   public let release: Release
 
-  public init(service: ObjectKey, release: Release) { (self.service, self.release) = (service, release) }
+  public init(service: ObjectKey, release: Release) {
+    self.service = service
+    self.release = release
+  }
 
   /// Reads the Service's release. Returns nil if the Service has no Canary.
   public init?(of service: ObjectKey, in control: ControlState) {
@@ -51,10 +54,11 @@ public struct ReleaseRecord: Sendable {
       case .canary(let written) = object.spec, written.service == service.name
     else { return nil }
     var plan = ReleasePlan(weights: written.analysis.weights, interval: written.analysis.interval)
-    (plan.failureLimit, plan.slowAfter) = ((100 - written.analysis.successRate) / 100, written.analysis.duration)
-    (plan.deadline, plan.skipsAnalysis, plan.isSuspended) = (
-      written.progressDeadline, written.skipsAnalysis, written.isSuspended
-    )
+    plan.failureLimit = (100 - written.analysis.successRate) / 100
+    plan.slowAfter = written.analysis.duration
+    plan.deadline = written.progressDeadline
+    plan.skipsAnalysis = written.skipsAnalysis
+    plan.isSuspended = written.isSuspended
     plan.workloadsMin = CanaryCapacity.workloads(in: object.meta)
     return plan
   }

@@ -14,7 +14,9 @@ struct SelectorChanges {
   private var forecastsLeft: Int = 50
 
   init(_ decision: ConfigurationDecision, on control: ControlState, workloads: @escaping (String) -> [WorkloadRecord]) {
-    (self.decision, self.control, workloadsIn) = (decision, control, workloads)
+    self.decision = decision
+    self.control = control
+    workloadsIn = workloads
   }
 
   /// Returns the forecast for a Service, or nil once this change has used up its forecasts.

@@ -50,17 +50,23 @@ public struct SelectorForecast: Sendable {
   }
 
   init(of service: ObjectKey, in control: ControlState, after change: ConfigurationDecision?, workloads: [WorkloadRecord]) {
-    (self.service, self.control, self.change, self.workloads) = (service, control, change, workloads)
+    self.service = service
+    self.control = control
+    self.change = change
+    self.workloads = workloads
     ports = if case .service(let written)? = control.objects[RecordKey(service)]?.spec { written.ports } else { [] }
     isExported =
       control.objects[RecordKey(ObjectKey(kind: .serviceExport, namespace: service.namespace, name: service.name))] != nil
   }
 
   public func harm(ofPromoting release: Release, workloadsMin: Int?) -> Harm? {
-    let (old, new, side) = (behind(release, .primary), behind(release, .canary), release.names.candidate)
+    let old = behind(release, .primary)
+    let new = behind(release, .canary)
+    let side = release.names.candidate
     guard !healthy(new).isEmpty else { return .noEndpoint(side: side) }
     if let harm = harm(from: old, to: behind(release.candidate), named: side) { return harm }
-    let (count, needed) = (healthy(behind(release.candidate)).count, workloadsMin ?? healthy(old).count)
+    let count = healthy(behind(release.candidate)).count
+    let needed = workloadsMin ?? healthy(old).count
     return count < needed ? .fewWorkloads(side: side, healthy: count, needed: needed) : nil
   }
 
@@ -72,7 +78,8 @@ public struct SelectorForecast: Sendable {
 
   /// Returns the harm of undoing a promotion. Capacity is not checked: a few working workloads beat many broken ones.
   public func harm(ofUndoing release: Release) -> Harm? {
-    let (old, side) = (behind(release, .primary), release.names.baseline)
+    let old = behind(release, .primary)
+    let side = release.names.baseline
     if healthy(old).isEmpty { return .noEndpoint(side: side) }
     return harmAtPorts(from: healthy(behind(release, .canary)), to: healthy(old), named: side)
   }
@@ -125,7 +132,8 @@ public struct SelectorForecast: Sendable {
       }
       // `http` and `tcp` prove nothing: the first is a workload's default, and any port may be passed on as the second.
       func declared(_ all: [PortProtocol]) -> PortProtocol? { all.first { ![.http, .auto, .tcp].contains($0) } }
-      let (before, after) = (protocols(old), protocols(new))
+      let before = protocols(old)
+      let after = protocols(new)
       if !before.isEmpty, after.isEmpty { return .lostPort(side: side, port.port) }
       if let was = declared(before), let will = declared(after), was.isHTTP != will.isHTTP {
         return .otherProtocol(side: side, port: port.port, old: was, new: will)

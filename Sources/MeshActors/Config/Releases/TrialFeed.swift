@@ -26,7 +26,8 @@ package struct TrialFeed: SnapshotInput {
     let trial = seat.trial(in: control, at: now)
     guard trial?.number != served else { return }
     stale.formUnion(objects.keys)
-    (served, objects) = (trial?.number, [:])
+    served = trial?.number
+    objects = [:]
     for tried in trial?.objects ?? [] {
       // One unreadable object drops the whole trial, or a part of the change would be judged in place of all of it.
       guard let object = try? MeshObject.decode(canonical: tried.bytes) else {

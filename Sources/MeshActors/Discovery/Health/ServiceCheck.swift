@@ -9,7 +9,11 @@ public struct ServiceCheck: Sendable, Hashable {
   public let port: UInt16
   public let path: String
 
-  public init(service: DNSLabel, port: UInt16, path: String) { (self.service, self.port, self.path) = (service, port, path) }
+  public init(service: DNSLabel, port: UInt16, path: String) {
+    self.service = service
+    self.port = port
+    self.path = path
+  }
 
   func label(isPassing: Bool) -> WorkloadRow.Label {
     WorkloadRow.Label(key: FailoverLabels.key(ofService: service.string), value: FailoverLabels.value(isPassing: isPassing))
@@ -30,11 +34,14 @@ public struct ServiceCheck: Sendable, Hashable {
   func watch(
     _ workload: WorkloadRegistration, isPassing first: Bool, on loop: EventLoop, changed: (HealthVerdict) async -> Void
   ) async {
-    var (tally, grace, isPassing) = (HealthTally(), AgentGracePeriod(), first)
+    var tally = HealthTally()
+    var grace = AgentGracePeriod()
+    var isPassing = first
     var told: HealthVerdict? = first ? .healthy : nil
     let own = workload.healthCheck
     while !Task.isCancelled {
-      let (asked, verdict) = (ContinuousClock.now, await probe(workload, on: loop))
+      let asked = ContinuousClock.now
+      let verdict = await probe(workload, on: loop)
       if await !grace.excuses(verdict, askedAt: asked, port: port, of: workload, isHealthy: isPassing, on: loop) {
         if tally.count(verdict, isHealthy: isPassing, own) != nil { isPassing.toggle() }
         if isPassing == (verdict == .healthy), exchange(&told, with: verdict) != verdict, !Task.isCancelled {

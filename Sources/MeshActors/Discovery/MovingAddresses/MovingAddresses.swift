@@ -29,7 +29,7 @@ public final class MovingAddresses: SnapshotInput, SnapshotSubscriber {
   private let state: Mutex<State> = Mutex(State())
   private let unstoredDrain: Atomic<Bool> = Atomic(false)
   /// Signalled after each snapshot that has moving addresses or has lost them, and when `drainsWithoutQuorum` changes.
-  package let changes: Wakeup = Wakeup()
+  package let changes: Wakeup = .init()
 
   package var entries: [Entry] { state.withLock { $0.entries } }
 
@@ -97,7 +97,8 @@ public final class MovingAddresses: SnapshotInput, SnapshotSubscriber {
     holding.standby = standby.map(\.name.string)
     holding.obstacles = live.filter { $0.stance.phase == .unable }.map(words)
     if let holder = live.filter(\.stance.holds).max(by: { ($0.stance.claim, $1.name) < ($1.stance.claim, $0.name) }) {
-      (holding.holder, holding.claim) = (holder.name.string, holder.stance.claim)
+      holding.holder = holder.name.string
+      holding.claim = holder.stance.claim
       holding.problem = holder.stance.problem.isEmpty ? nil : holder.stance.problem
     } else if let asking = standby.first(where: { !$0.stance.problem.isEmpty }) {
       holding.problem = asking.stance.problem

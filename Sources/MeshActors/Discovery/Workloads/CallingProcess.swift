@@ -17,7 +17,8 @@ public struct CallingProcess {
 
   /// This process and those that it descends from, nearest first.
   var lineage: [pid_t] {
-    var (list, next) = ([id], id)
+    var list = [id]
+    var next = id
     while let parent = Self.parent(of: next), parent > 1, list.count < WorkloadLimits.lineageMax {
       list.append(parent)
       next = parent

@@ -99,7 +99,8 @@ public actor LocalGateways {
 
   /// Starts and stops gateways as the grant of this worker node says.
   public func followGrant() async throws {
-    let (before, now) = (Set(withheld.keys), denials)
+    let before = Set(withheld.keys)
+    let now = denials
     guard isStarted, !isClosed else { return }
     withheld = now
     guard before != Set(now.keys) else { return }

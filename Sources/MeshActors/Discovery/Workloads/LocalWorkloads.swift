@@ -68,7 +68,8 @@ public actor LocalWorkloads {
     self.timing = timing
     self.wallMilliseconds = wallMilliseconds
     self.propagation = propagation
-    (self.underWay, self.lasting) = (underWay, lasting)
+    self.underWay = underWay
+    self.lasting = lasting
     self.prepare = prepare
   }
 
@@ -258,7 +259,8 @@ public actor LocalWorkloads {
 
   /// Leaves the workloads published for the next process, also when their registrations end.
   public func freeze() {
-    (isClosed, isFrozen) = (true, true)
+    isClosed = true
+    isFrozen = true
     for entry in entries.values { entry.watch?.cancel() }
   }
 
@@ -282,9 +284,9 @@ public actor LocalWorkloads {
       throw MeshError(.notFound, "this process has registered no workload \(key)")
     }
     let hasOtherPorts = entry.registration.ports != new.ports
-    (entry.registration.port, entry.registration.otherPorts, entry.registration.notReady) = (
-      new.port, new.otherPorts, new.notReady
-    )
+    entry.registration.port = new.port
+    entry.registration.otherPorts = new.otherPorts
+    entry.registration.notReady = new.notReady
     entries[key] = entry
     if hasOtherPorts {
       version &+= 1
@@ -353,7 +355,8 @@ public actor LocalWorkloads {
   }
 
   private func watch(_ key: WorkloadKey, token: UInt64) async {
-    var (tally, grace) = (HealthTally(), AgentGracePeriod())
+    var tally = HealthTally()
+    var grace = AgentGracePeriod()
     if let delay = entries[key]?.registration.healthCheck.initialDelay { try? await Task.sleep(for: delay) }
     var report = FirstFailureReport(from: .now, gracePeriod: timing.startingGracePeriod)
     while true {

@@ -19,10 +19,16 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
   let failsClosed: Bool
 
   init(_ unit: String, in group: ControlGroup, _ facts: WorkloadFacts, _ settings: HostCaptureSettings) {
-    (self.unit, ports, controlGroup) = (unit, settings.inboundPorts, group.description)
-    (name, namespace, service, serviceAccount) = (facts.name, facts.namespace, facts.service, facts.serviceAccount)
+    self.unit = unit
+    ports = settings.inboundPorts
+    controlGroup = group.description
+    name = facts.name
+    namespace = facts.namespace
+    service = facts.service
+    serviceAccount = facts.serviceAccount
     labels = facts.labels.filter { !FailoverLabels.isResult($0.key) }
-    (excluded, failsClosed) = (settings.exclusions.inboundBlocks, settings.failsClosed)
+    excluded = settings.exclusions.inboundBlocks
+    failsClosed = settings.failsClosed
   }
 
   /// Returns a stand-in for the unit's workload, with just enough to find its policies.

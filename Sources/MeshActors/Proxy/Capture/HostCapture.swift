@@ -137,7 +137,8 @@ public actor HostCapture {
       } else if !next.isTakingOver {
         try clear()
       } else {
-        (firewall, loaded) = (nil, nil)
+        firewall = nil
+        loaded = nil
       }
       failure = nil
     } catch {
@@ -169,7 +170,8 @@ public actor HostCapture {
   private func clear() throws {
     HostFirewall.dropInheritedTables()
     if let firewall { try firewall.clear() } else if fileExists(recordPath) { try removeLeftovers() }
-    (firewall, loaded) = (nil, nil)
+    firewall = nil
+    loaded = nil
     unlink(recordPath)
     repairs?.cancel()
     repairs = nil

@@ -14,9 +14,9 @@ struct EndingsFeed {
 
   /// Whether a dead node has yet to reach `deadTime`, so that time alone will change which endpoints are down.
   private(set) var awaitsDeadNode: Bool = false
-  private(set) var endings: ConnectionEndings = ConnectionEndings()
-  private(set) var floating: FloatingClaims = FloatingClaims()
-  private var failover: FailoverFeed = FailoverFeed()
+  private(set) var endings: ConnectionEndings = .init()
+  private(set) var floating: FloatingClaims = .init()
+  private var failover: FailoverFeed = .init()
   /// The detached workloads whose registrations have ended.
   private var haveLeft: Set<String> = []
 

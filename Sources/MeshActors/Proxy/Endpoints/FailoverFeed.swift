@@ -12,7 +12,9 @@ struct FailoverFeed {
   mutating func take(_ change: WorkloadFeed.Change) {
     let changed: [WorkloadRecord]
     switch change {
-    case .everything(let all): (records, changed) = ([:], all)
+    case .everything(let all):
+      records = [:]
+      changed = all
     case .some(let gone, let put):
       for key in gone { records[key] = nil }
       changed = put

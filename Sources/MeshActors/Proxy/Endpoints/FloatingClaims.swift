@@ -12,7 +12,7 @@ package struct FloatingClaims: Sendable {
     package let since: UInt64
   }
 
-  package private(set) var allowed: FloatingAddresses = FloatingAddresses(nil)
+  package private(set) var allowed: FloatingAddresses = .init(nil)
   /// The claims to each address, the holder's first. The latest wins, since a host without power cannot withdraw its claim.
   package private(set) var byAddress: [String: [Claim]] = [:]
   private var version: LogIndex?
@@ -32,9 +32,14 @@ package struct FloatingClaims: Sendable {
   package mutating func follow(_ view: ClusterView) {
     let record = view.control.objects[RecordKey(FloatingAddresses.key)]
     if record?.version != version {
-      (version, allowed) = (record?.version, FloatingAddresses(record.flatMap { try? MeshObject.decode(canonical: $0.bytes) }))
+      version = record?.version
+      allowed = FloatingAddresses(record.flatMap { try? MeshObject.decode(canonical: $0.bytes) })
     }
-    guard !allowed.ranges.isEmpty else { return (byAddress, mark) = ([:], nil) }
+    guard !allowed.ranges.isEmpty else {
+      byAddress = [:]
+      mark = nil
+      return
+    }
     read(view.registry)
     byAddress = [:]
     for (key, since) in rows where view.isTrusted(key.owner) {

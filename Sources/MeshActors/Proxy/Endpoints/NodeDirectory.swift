@@ -24,7 +24,8 @@ struct NodeDirectory {
     let hasOtherMembers: Bool = view.members != members
     if hasOtherMembers || view.dialled != dialled {
       let before: (members: [Member], strangers: [Seed]) = (members, strangers)
-      (members, dialled) = (view.members, view.dialled)
+      members = view.members
+      dialled = view.dialled
       strangers = [dialled, local.seeds].joined().filter { view.member($0.name) == nil }
       if strangers != before.strangers || !locateArrivals(since: before.members) { locateAll() }
     }
@@ -43,7 +44,8 @@ struct NodeDirectory {
   }
 
   private mutating func locateAll() {
-    (addresses, hosts) = ([:], [:])
+    addresses = [:]
+    hosts = [:]
     for member in members { locate(member.name, at: member.hosts) }
     for seed in strangers where hosts[seed.name] == nil { locate(seed.name, at: seed.hosts) }
   }

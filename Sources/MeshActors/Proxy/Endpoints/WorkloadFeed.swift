@@ -33,7 +33,8 @@ struct WorkloadFeed {
   private var meshPorts: [NodeName: UInt16] = [:]
 
   init(local: NodeName, translation: (dialled: String, own: String)? = nil) {
-    (self.local, self.translation) = (local, translation)
+    self.local = local
+    self.translation = translation
   }
 
   /// Returns the records that have changed since the last call.

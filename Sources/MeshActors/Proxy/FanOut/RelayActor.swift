@@ -29,7 +29,7 @@ public distributed actor RelayActor: MeshActor {
   public distributed func collect(_ request: RelayRequest) async throws -> RelayReply {
     let nodes: [NodeName] = try members(of: request)
     if let revision = request.revision {
-      let propagation: RevisionPropagation = RevisionPropagation(cluster: cluster, system: actorSystem)
+      let propagation = RevisionPropagation(cluster: cluster, system: actorSystem)
       let serving: [NodeName: [UnopenedPort]] = await propagation.serving(revision, among: nodes, within: request.time)
       return RelayReply(answered: serving.keys.sorted(), unopened: serving.filter { !$0.value.isEmpty })
     }
@@ -45,7 +45,7 @@ public distributed actor RelayActor: MeshActor {
   public distributed func awaitRouting(_ request: RelayRequest) async throws -> RelayReply {
     let nodes: [NodeName] = try members(of: request)
     let deadline: ContinuousClock.Instant = .now + request.time
-    let propagation: EndpointPropagation = EndpointPropagation(cluster: cluster, system: actorSystem)
+    let propagation = EndpointPropagation(cluster: cluster, system: actorSystem)
     // This node confirms the rows first, since rows that do not exist would keep its calls waiting on all other nodes.
     guard let rows = request.rows, await propagation.routing(by: rows, among: [cluster.local.name], until: deadline).count == 1
     else { return RelayReply() }

@@ -12,7 +12,8 @@ struct Relays: Sendable {
 
   /// A node that keeps links to all asks directly.
   func tree(asking nodes: [NodeName]) -> RelayTree {
-    let (view, local): (ClusterView, NodeName) = (cluster.view, cluster.local.name)
+    let view = cluster.view
+    let local = cluster.local.name
     let relays: [NodeName] =
       view.keptLinks == nil ? [] : view.aliveNodes.filter { $0 != local && view.isControlNode($0) }
     return RelayTree(asking: nodes, from: local, relays: relays)

@@ -53,7 +53,7 @@ public struct MeshTraffic: Sendable {
 public actor TrafficCollection {
   /// What is remembered of a relay's answers.
   private struct Relayed {
-    var versions: TrafficSum.Versions = TrafficSum.Versions()
+    var versions: TrafficSum.Versions = .init()
     var tables: [[ServiceCall?]] = []
     var events: [ClusterEvent] = []
   }
@@ -86,7 +86,9 @@ public actor TrafficCollection {
   private static let silence: Duration = .seconds(5)
 
   public init(cluster: ClusterRuntime, system: SocketActorSystem, clock: WallClock) {
-    (self.cluster, self.system, self.clock) = (cluster, system, clock)
+    self.cluster = cluster
+    self.system = system
+    self.clock = clock
   }
 
   public func traffic() async -> MeshTraffic {
@@ -104,7 +106,8 @@ public actor TrafficCollection {
     groups = groups.filter { tree.groups.contains($0.key) }
     async let own: [NodeName: MeshError] = refresh(tree.direct, within: Self.timeout)
     let answers: [TaskResult<RelayTree.Group, GroupAnswer>] = await askAll(tree.groups) { await self.ask($0) }
-    var (direct, errors): ([NodeName], [NodeName: MeshError]) = (tree.direct, await own)
+    var direct = tree.direct
+    var errors = await own
     var traffic = MeshTraffic(number: (last?.traffic.number ?? 0) + 1, time: clock.milliseconds())
     var records: [[ClusterEvent]] = []
     var versions: [UInt64?] = []
@@ -113,7 +116,7 @@ public actor TrafficCollection {
       errors.merge(answer.value.errors) { $1 }
       guard let sum = answer.value.sum else { continue }
       let before: Relayed = groups[answer.key] ?? Relayed()
-      let known: Relayed = Relayed(
+      let known = Relayed(
         versions: sum.versions, tables: sum.tables ?? before.tables, events: sum.events ?? before.events)
       groups[answer.key] = known
       traffic.add(sum, known.tables, receivedAt: answer.value.receivedAt)
@@ -188,7 +191,10 @@ public actor TrafficCollection {
     let answers = await askDirectly(questions, within: timeout).compactMapValues { try? $0.get() }.sorted { $0.key < $1.key }
     let all: [TrafficReport] = answers.map(\.value)
     var reports: [TrafficReport] = all
-    for index in reports.indices { (reports[index].history, reports[index].rules) = (nil, nil) }
+    for index in reports.indices {
+      reports[index].history = nil
+      reports[index].rules = nil
+    }
     if all.contains(where: { $0.history != nil }) { reports[0].history = Self.histories(of: all).map(CallNumbers.encode) }
     if let rules = all.lazy.compactMap(\.rules).first { reports[0].rules = rules }
     return RelayReply(answered: answers.map(\.key), reports: reports)

@@ -11,7 +11,10 @@ public struct FollowedState: Sendable {
   public var workloads: Set<String>?
 
   public init(_ control: ControlState, secrets: SecretSeal, endings: ConnectionEndings, workloads: Set<String>?) {
-    (self.control, self.secrets, self.endings, self.workloads) = (control, secrets, endings, workloads)
+    self.control = control
+    self.secrets = secrets
+    self.endings = endings
+    self.workloads = workloads
   }
 
   /// Whether the configuration differs. Roles and Leases are ignored, since they change often and end no connection.

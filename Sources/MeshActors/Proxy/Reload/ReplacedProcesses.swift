@@ -19,8 +19,10 @@ public struct ReplacedStatus: Codable, Sendable, Hashable {
   public var endsInSeconds: Double?
 
   public init(version: String, replacedAt: Instant, connections: Int, servedRevision: UInt64) {
-    (self.version, replacedAtNanoseconds) = (version, replacedAt.nanoseconds)
-    (self.connections, self.servedRevision) = (connections, servedRevision)
+    self.version = version
+    replacedAtNanoseconds = replacedAt.nanoseconds
+    self.connections = connections
+    self.servedRevision = servedRevision
   }
 }
 
@@ -95,7 +97,8 @@ public final class ReplacedProcesses: Sendable {
   public func number(ofConfigurationIn present: FollowedState) -> UInt64 {
     state.withLock { state in
       if state.offered.map(present.hasOtherConfiguration) ?? true {
-        (state.offered, state.offeredNumber) = (present, state.offeredNumber + 1)
+        state.offered = present
+        state.offeredNumber += 1
       }
       return state.offeredNumber
     }

@@ -14,8 +14,12 @@ public struct CountedCalls: Codable, Sendable {
   init(_ numbers: CallNumbers, sent: ServiceCall? = nil, receiver: String? = nil, fault: CallFault? = nil) {
     var writer = ByteWriter()
     numbers.encode(to: &writer)
-    (self.sent, self.receiver, packed) = (sent, receiver, writer.bytes)
-    (flags, status, grpcStatus) = (fault?.flags.rawValue ?? 0, fault?.status ?? 0, fault?.grpcStatus)
+    self.sent = sent
+    self.receiver = receiver
+    packed = writer.bytes
+    flags = fault?.flags.rawValue ?? 0
+    status = fault?.status ?? 0
+    grpcStatus = fault?.grpcStatus
   }
 
   var numbers: CallNumbers? {

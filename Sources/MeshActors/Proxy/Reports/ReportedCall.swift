@@ -16,7 +16,9 @@ public struct ReportedCall: Sendable {
   let numbers: CallNumbers
 
   public init(_ side: Side, status: UInt16, flags: ResponseFlags, duration: Duration) {
-    (self.side, self.status, self.flags) = (side, status, flags)
+    self.side = side
+    self.status = status
+    self.flags = flags
     let bucket = RequestMetrics.durationScale.shownBounds.count { $0 < duration.inSeconds * 1000 }
     numbers = CallNumbers(
       DurationCounts([UInt64](repeating: 0, count: bucket) + [1]), ending: CallOutcome(status: status, flags: flags),

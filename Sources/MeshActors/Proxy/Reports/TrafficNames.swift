@@ -22,7 +22,7 @@ struct TrafficNames {
       let service = labels.service.host.isEmpty ? party(target) : called(labels.service)
       if let site = otherSite(of: labels.source) {
         let account: String = labels.source.principal.split(separator: "/").last.map(String.init) ?? ""
-        let caller: CallParty = CallParty(.outside, namespace: labels.source.namespace, name: account).at(site: site)
+        let caller = CallParty(.outside, namespace: labels.source.namespace, name: account).at(site: site)
         return .received(
           "\(target.namespace)/\(target.workload)", anonymous: ServiceCall(caller, to: service, version: target.version))
       }

@@ -20,7 +20,7 @@ public actor TrafficRecorder {
   /// The reader of each worker's counts, and that worker's flows, indexed by their numbers.
   private var workers: [(reader: MetricsReader, flows: [TrafficNames.Flow])] = []
   private var refusals = RefusalHistory()
-  package nonisolated let trialCounts: TrialCounts = TrialCounts()
+  package nonisolated let trialCounts: TrialCounts = .init()
   private var trialAnswers: (@Sendable (TrialQuestion) async -> TrialAnswer)?
   private var record = ClusterRecord()
   /// The calls that the node's present process has yet to be told of; nil until this process is replaced.
@@ -29,7 +29,7 @@ public actor TrafficRecorder {
   private var reading: Task<Void, Never>?
   /// The missing destinations, cached for one revision and one state of the registry.
   private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
-  private var stopped: StoppedServices = StoppedServices()
+  private var stopped: StoppedServices = .init()
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
   private var problems: @Sendable () async -> [Problem] = { [] }
 
@@ -85,7 +85,8 @@ public actor TrafficRecorder {
 
   /// Runs in a replaced process, and returns what the workers have counted since the last call.
   public func takeCalls() async -> [CountedCalls] {
-    (untold, readAt) = (untold ?? [], nil)
+    untold = untold ?? []
+    readAt = nil
     await read()
     return exchange(&untold, with: []) ?? []
   }

@@ -15,7 +15,7 @@ struct TrafficSum: Sendable, Codable {
     var recent: [UInt8]
   }
 
-  var versions: Versions = Versions()
+  var versions: Versions = .init()
   var tables: [[ServiceCall?]]?
   var events: [ClusterEvent]?
   var parts: [Part] = []
@@ -27,7 +27,7 @@ struct TrafficSum: Sendable, Codable {
   var time: UInt64 = 0
 
   init(of nodes: [(name: NodeName, traffic: NodeTraffic)], besides known: Versions, at milliseconds: UInt64) {
-    var calls: CallSum = CallSum()
+    var calls = CallSum()
     time = milliseconds
     for (name, traffic) in nodes {
       guard let report = traffic.report else { continue }
@@ -45,7 +45,7 @@ struct TrafficSum: Sendable, Codable {
   }
 
   var isWithinLimits: Bool {
-    var own: TrafficReport = TrafficReport()
+    var own = TrafficReport()
     own.events = events
     return own.isWithinLimits && rest.values.allSatisfy(\.isWithinLimits) && time < 1 << 62
       && clockLeads.values.allSatisfy { $0.magnitude < 1 << 62 }
@@ -64,7 +64,7 @@ struct NodeTraffic: Sendable {
   var clockLead: Int64?
 
   var question: TrafficQuestion {
-    var question: TrafficQuestion = TrafficQuestion()
+    var question = TrafficQuestion()
     question.recent = true
     question.knownNames = namesVersion
     question.knownEvents = eventsVersion
@@ -74,7 +74,10 @@ struct NodeTraffic: Sendable {
   mutating func take(_ new: TrafficReport, at now: Instant, wallMilliseconds: UInt64) {
     // A report is dropped if its names are unknown, because the answer to another question has replaced them meanwhile.
     guard new.names != nil || new.namesVersion == namesVersion else { return }
-    (names, namesVersion, report, heard) = (new.names ?? names, new.namesVersion, new, now)
+    names = new.names ?? names
+    namesVersion = new.namesVersion
+    report = new
+    heard = now
     clockLead = new.time.map { Int64(min($0, 1 << 60)) - Int64(min(wallMilliseconds, 1 << 60)) }
     // A node that has restarted begins its events anew.
     if eventsVersion.map({ $0 >> 20 }) != new.eventsVersion.map({ $0 >> 20 }) { events = [] }
@@ -88,10 +91,12 @@ extension TrafficReport {
   fileprivate var troubles: TrafficReport? {
     let counts: [Int?] = [ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, unanswering?.count]
     guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
-    var kept: TrafficReport = TrafficReport()
+    var kept = TrafficReport()
     kept.ejected = ejected
     kept.missing = missing
-    (kept.codedProblems, kept.stoppedServices, kept.unanswering) = (codedProblems, stoppedServices, unanswering)
+    kept.codedProblems = codedProblems
+    kept.stoppedServices = stoppedServices
+    kept.unanswering = unanswering
     return kept
   }
 }

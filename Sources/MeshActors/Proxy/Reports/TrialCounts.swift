@@ -33,7 +33,8 @@ package final class TrialCounts: Sendable {
         .received, from: Self.party(labels.source), to: called.isInMesh ? called : Self.party(labels.destination))
     case .unknown: return
     }
-    let (numbers, outcome) = (change.numbers, change.outcome)
+    let numbers = change.numbers
+    let outcome = change.outcome
     // A connection's outcome is known when it ends, and `numbers` has that.
     let failures = outcome.requestProtocol != .tcp && outcome.failsTrial ? numbers.requests : numbers.failures
     let answers = AnswerCounts(

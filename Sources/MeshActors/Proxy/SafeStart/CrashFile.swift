@@ -12,7 +12,7 @@ final class CrashFile: Sendable {
   let deaths: [CrashRecord]
   private let descriptor: Int32
   /// Writes in the background, since records come from the control loop, which must not wait for the disk.
-  private let writer: DispatchQueue = DispatchQueue(label: "crashes")
+  private let writer: DispatchQueue = .init(label: "crashes")
 
   init(path: String, kills: CrashRecord.KillCount?) throws(FileError) {
     let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)

@@ -38,7 +38,9 @@ public final class CrashWatch: Sendable {
   private let suspectBytes = min(SafeStartLimits.suspectBytes, MemoryGauge.limit() / 4)
 
   public init(directory: String, loop: EventLoop, tell: @escaping @Sendable (Notice) -> Void) {
-    (path, self.loop, self.tell) = ("\(directory)/crashes", loop, tell)
+    path = "\(directory)/crashes"
+    self.loop = loop
+    self.tell = tell
     do { file = try CrashFile(path: path, kills: Self.kills) } catch {
       file = nil
       tell(.bad("crashes of this process will not lead to a safe start: \(error)"))
@@ -62,12 +64,14 @@ public final class CrashWatch: Sendable {
   func roundBegan(with control: ControlState, isTrial: Bool = false) {
     cl_use_signal_stack()
     state.withLock { state in
-      (state.roundAge, state.roundFilter) = (.zero, nil)
+      state.roundAge = .zero
+      state.roundFilter = nil
       let revision = isTrial ? 0 : control.revision.number
       guard revision != state.revision else { return }
       let followsOn = (1..<max(1, revision)).contains(state.revision)
       state.previous = followsOn ? state.revision : control.revisions.all.last?.previous.number ?? max(1, revision) - 1
-      (state.revision, state.revisionAge) = (revision, .zero)
+      state.revision = revision
+      state.revisionAge = .zero
       cl_crash_set_revision(revision, state.previous)
       guard let look = state.restingLook.take() else { return }
       loop.post { [weak self, loop] in
@@ -80,7 +84,10 @@ public final class CrashWatch: Sendable {
   /// - Parameter leftOut: nil when everything is served.
   func roundEnded(leftOut: [String]?) {
     let before = state.withLock { state in
-      defer { (state.roundAge, state.leftOut) = (nil, leftOut) }
+      defer {
+        state.roundAge = nil
+        state.leftOut = leftOut
+      }
       if state.own?.kind == .stuck { record(nil, &state) }
       if state.leftOut != nil, leftOut == nil { forgetDeaths(&state) }
       return state
@@ -164,7 +171,10 @@ public final class CrashWatch: Sendable {
       kind: .memory, revision: state.revision, previous: state.previous, filter: filter,
       cause: "killed by the kernel (out of memory)", kills: kills)
     guard state.roundAge ?? .zero >= SafeStartLimits.stuckAfter else { return record(kills == nil ? nil : own, &state) }
-    (own.kind, own.filter, own.cause, own.kills) = (.stuck, state.roundFilter, "the compiler was stuck", nil)
+    own.kind = .stuck
+    own.filter = state.roundFilter
+    own.cause = "the compiler was stuck"
+    own.kills = nil
     record(own, &state)
   }
 

@@ -100,7 +100,8 @@ extension MeshSnapshot {
   ) -> MeshSnapshot {
     var local = localWorkloads
     for index in local.indices { local[index].filters = local[index].filters.flatMap(replacement) }
-    var (own, envoys) = (gateways, envoyGateways)
+    var own = gateways
+    var envoys = envoyGateways
     for index in own.indices where !places.isEmpty && !own[index].table.ports.isEmpty {
       var logins = own[index].access.logins ?? GatewayLogins()
       logins.close(places)

@@ -149,7 +149,11 @@ public struct UnopenedPort: Codable, Sendable, Hashable {
   /// The Gateways that want it, `namespace/name`; none for ports of workloads.
   public var gateways: [String]
 
-  init(_ port: DisplacedPort) { (address, reason, gateways) = (port.address, port.reason, port.gateways) }
+  init(_ port: DisplacedPort) {
+    address = port.address
+    reason = port.reason
+    gateways = port.gateways
+  }
 
   init?(_ status: ListenerStatus, _ snapshot: MeshSnapshot) {
     guard let error = status.error else { return nil }

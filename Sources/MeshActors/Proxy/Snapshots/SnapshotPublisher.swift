@@ -204,7 +204,8 @@ public actor SnapshotPublisher {
 
   /// Runs in a replaced process, and judges its open connections by the present process's state. Calls must not overlap.
   public func follow(_ present: FollowedState, trusting trust: TrustBundle?) async {
-    (followed, isDraining) = (present, true)
+    followed = present
+    isDraining = true
     if let trust, trust != contexts.holdings?.trust { contexts.holdings?.trust = trust }
     endpoints.endings.adopt(present.endings)
     await publish()

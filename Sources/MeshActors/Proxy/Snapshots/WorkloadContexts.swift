@@ -8,13 +8,13 @@ import SnapshotModel
 struct WorkloadContexts {
   var holdings: CertificateManager.Holdings? { didSet { update() } }
   /// The content of the SPIFFE bundles that the mesh's settings name.
-  var bundles: SPIFFEBundleCache.Holdings = SPIFFEBundleCache.Holdings() { didSet { update() } }
+  var bundles: SPIFFEBundleCache.Holdings = .init() { didSet { update() } }
   /// The bundles of other sites, by trust domain.
   var sites: [String: TrustBundle] = [:] { didSet { update() } }
   /// The issuers that workloads trust; nil before the first certificates.
   private(set) var trustedDomains: TrustedDomains?
 
-  private var written: SnapshotSettings.WorkloadTLS = SnapshotSettings.WorkloadTLS()
+  private var written: SnapshotSettings.WorkloadTLS = .init()
   private var ownDomain: String?
   /// The contexts, keyed by the identity's path: during a renaming, a certificate may still be of the former trust domain.
   private var contexts: [[String]: ProxyIdentities.Workload] = [:]
@@ -30,7 +30,8 @@ struct WorkloadContexts {
 
   mutating func use(_ settings: SnapshotSettings.WorkloadTLS, ownDomain domain: String) {
     guard settings != written || domain != ownDomain else { return }
-    (written, ownDomain) = (settings, domain)
+    written = settings
+    ownDomain = domain
     update()
   }
 
@@ -48,7 +49,8 @@ struct WorkloadContexts {
       trust, own: ownDomain, otherNames: holdings.trust.aliases, signers: holdings.signers, written, bundles,
       after: trustedDomains)
     let growing: GrowingTrust = shared.flatMap { $0.grow(to: trust) ? $0 : nil } ?? GrowingTrust(trust)
-    (contexts, shared) = ([:], growing)
+    contexts = [:]
+    shared = growing
     for identity in holdings.workloads.values where !identity.chain.isEmpty {
       if let known = before[identity.id.path], known.isMade(of: identity.chain, trust: growing, curves: written.curves) {
         contexts[identity.id.path] = known

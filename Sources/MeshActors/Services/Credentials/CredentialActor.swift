@@ -67,7 +67,8 @@ public distributed actor CredentialActor: MeshActor {
     let catalog = known ?? SecretCatalog(view.control, decoded, cluster.secrets)
     self.catalog = catalog
     let allowed = workload.map { view.secrets(of: $0, on: node, by: catalog).granted } ?? catalog.authorities
-    var (reply, bytes) = ([BorrowedSecret](), 0)
+    var reply = [BorrowedSecret]()
+    var bytes = 0
     for named in request.secrets where bytes < CredentialLimits.replyBytes {
       let key = RecordKey(named)
       guard catalog.contains(key) else { continue }
@@ -125,7 +126,7 @@ extension ClusterView {
   }
 
   func mayServe(_ policy: String, by gateway: WorkloadRow, on node: NodeName, _ catalog: SecretCatalog) -> Bool {
-    let record: WorkloadRecord = WorkloadRecord(gateway, on: node)
+    let record = WorkloadRecord(gateway, on: node)
     return catalog.grantsLogin(policy, to: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
   }
 }

@@ -19,7 +19,8 @@ public actor SecretBorrower {
   private var withheld: Set<RecordKey> = []
   private var isLacking = false
   /// Calls of `settle`, and how many of them came before the last finished round began.
-  private var (asked, answered) = (0, 0)
+  private var asked = 0
+  private var answered = 0
   private nonisolated let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
   /// Takes up the Secrets of the last run, before anything is compiled.
@@ -72,7 +73,8 @@ public actor SecretBorrower {
   @discardableResult public func settle() async -> Bool {
     guard cluster.isWorker else { return false }
     asked += 1
-    let (round, deadline) = (asked, ContinuousClock.now + CredentialLimits.settleTime)
+    let round = asked
+    let deadline = ContinuousClock.now + CredentialLimits.settleTime
     wakeups.continuation.yield()
     while answered < round || isLacking, troubles.lasting == nil, ContinuousClock.now < deadline, !Task.isCancelled {
       try? await Task.sleep(for: .milliseconds(10))
@@ -101,7 +103,8 @@ public actor SecretBorrower {
     // A node that has just joined learns its class now. Until then its Secrets are unreadable, and in no catalog.
     if cluster.secrets.borrowed == nil { await keep([:]) }
     let decoded = await snapshots.decoded
-    let (view, seal) = (cluster.view, cluster.secrets)
+    let view = cluster.view
+    let seal = cluster.secrets
     let known = catalog?.revision == view.control.revision ? catalog : nil
     let catalog = known ?? SecretCatalog(view.control, decoded, seal)
     self.catalog = catalog

@@ -60,7 +60,8 @@ struct TokenIssuer: Sendable {
 
   /// Answers a `ValidateJWTSVIDRequest`.
   func validate(_ request: [UInt8], by trusted: TrustedDomains) throws(WorkloadAPI.Refusal) -> [UInt8] {
-    var (audience, text) = ("", "")
+    var audience = ""
+    var text = ""
     for (number, value) in try Self.texts(of: request) {
       if number == 1 { audience = value }
       if number == 2 { text = value }

@@ -41,7 +41,10 @@ public struct WorkloadAPI: Sendable {
   struct Refusal: Error {
     let code: GRPCCode
     let words: String
-    init(_ code: GRPCCode, _ words: String) { (self.code, self.words) = (code, words) }
+    init(_ code: GRPCCode, _ words: String) {
+      self.code = code
+      self.words = words
+    }
   }
 
   public func answer(_ call: GRPCExchange) async {
@@ -85,7 +88,8 @@ public struct WorkloadAPI: Sendable {
       if last.map({ $0.identity.chain != present.identity.chain || !$0.trusted.isSame(as: present.trusted) }) ?? true {
         let next = message(present)
         if next != sent { call.send(next) }
-        (sent, last) = (next, present)
+        sent = next
+        last = present
       }
       try? await Task.sleep(for: Self.interval)
     }
@@ -126,7 +130,8 @@ public struct WorkloadAPI: Sendable {
   // MARK: Messages
 
   private static func certificates(_ caller: Credentials) -> [UInt8] {
-    let (identity, trusted) = (caller.identity, caller.trusted)
+    let identity = caller.identity
+    let trusted = caller.trusted
     var response = ProtobufWriter()
     response.write(1) { svid in
       svid.write(1, "\(identity.id)")

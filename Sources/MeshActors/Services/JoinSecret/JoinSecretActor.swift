@@ -48,7 +48,8 @@ public distributed actor JoinSecretActor: MeshActor {
 
   /// The present join secret, sealed for a member that still has the one with that check.
   public distributed func present(knowing check: [UInt8]) async throws -> [UInt8] {
-    let (secret, secrets) = (try presentSecret(), cluster.joinSecrets)
+    let secret = try presentSecret()
+    let secrets = cluster.joinSecrets
     guard check != secrets.seal.check else {
       throw MeshError(.unavailable, "\(cluster.local.name) knows no later join secret than that")
     }

@@ -125,7 +125,8 @@ extension DocumentSource {
 
 extension TokenRule.KeySource {
   fileprivate init(_ source: DocumentSource) {
-    let (name, namespace) = (source.name, source.namespace)
+    let name = source.name
+    let namespace = source.namespace
     self = source.isDiscovered ? .discovery(issuer: name, namespace: namespace) : .url(name, namespace: namespace)
   }
 }

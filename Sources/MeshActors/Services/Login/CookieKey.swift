@@ -11,11 +11,14 @@ package struct CookieKey: Equatable, Sendable {
   let sealed: [UInt8]
   let nodes: Set<String>
 
-  init(sealed: [UInt8], nodes: Set<String>) { (self.sealed, self.nodes) = (sealed, nodes) }
+  init(sealed: [UInt8], nodes: Set<String>) {
+    self.sealed = sealed
+    self.nodes = nodes
+  }
 
   package init?(in control: ControlState) {
     guard let record = control.auxiliary.mesh[Self.kind][Self.recordKey] else { return nil }
-    var reader: ByteReader = ByteReader(record.bytes)
+    var reader = ByteReader(record.bytes)
     guard let sealed = try? reader.lengthPrefixed(max: 256) else { return nil }
     var nodes: Set<String> = []
     while let name = try? reader.string(max: 63) { nodes.insert(name) }
@@ -23,7 +26,7 @@ package struct CookieKey: Equatable, Sendable {
   }
 
   package var bytes: [UInt8] {
-    var writer: ByteWriter = ByteWriter()
+    var writer = ByteWriter()
     writer.lengthPrefixed(sealed)
     for name in nodes.sorted() { writer.string(name) }
     return writer.bytes

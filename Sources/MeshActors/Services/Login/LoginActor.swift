@@ -120,7 +120,7 @@ package enum RefreshReply {
 
   package static func outcome(of bytes: [UInt8]) -> Result<LoginSession, LoginFailure> {
     if bytes.first == 0, let session = LoginSession(bytes: Array(bytes.dropFirst())) { return .success(session) }
-    let reason: String = String(decoding: bytes.dropFirst(), as: UTF8.self).printableStart
+    let reason = String(decoding: bytes.dropFirst(), as: UTF8.self).printableStart
     switch bytes.first {
     case 1: return .failure(.refused(reason))
     case 3: return .failure(.misconfigured(reason))

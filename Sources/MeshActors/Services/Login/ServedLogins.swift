@@ -18,7 +18,7 @@ package final class ServedLogins: SnapshotInput {
 
   private let stored: Mutex<State> = Mutex(State())
   /// Signalled when `state` has changed.
-  package let changes: Wakeup = Wakeup()
+  package let changes: Wakeup = .init()
 
   package var state: State { stored.withLock { $0 } }
 
@@ -33,7 +33,7 @@ package final class ServedLogins: SnapshotInput {
   }
 
   func use(_ all: [Login], local: Set<String>, _ control: ControlState) {
-    var new: State = State(all: all, local: local)
+    var new = State(all: all, local: local)
     new.key = CookieKey(in: control)
     new.isKeyOutdated = new.key.map { $0.nodes != CookieKey.members(of: control) } ?? false
     if stored.withLock({ exchange(&$0, with: new) }) != new { changes.signal() }

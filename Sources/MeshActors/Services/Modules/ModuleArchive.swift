@@ -17,7 +17,9 @@ enum ModuleArchive {
 
   /// Returns the files of a tar archive (POSIX, ustar), up to the first damaged entry.
   private static func files(inTar bytes: [UInt8]) -> [(name: String, content: ArraySlice<UInt8>)] {
-    let (block, nameField, sizeField) = (512, 0..<100, 124..<136)
+    let block = 512
+    let nameField = 0..<100
+    let sizeField = 124..<136
     var files: [(name: String, content: ArraySlice<UInt8>)] = []
     var rest = bytes[...]
     func text(_ field: Range<Int>) -> String {

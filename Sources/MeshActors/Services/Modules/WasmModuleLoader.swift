@@ -134,7 +134,8 @@ public actor WasmModuleLoader {
 
   /// Gets the module from another node. Returns nil when it is this node's turn to go to the origin.
   private func fromPeers(_ source: ModuleSource) async throws -> [UInt8]? {
-    let (own, deadline) = (cluster.local.name, ContinuousClock.now + ModuleLimits.peerWait)
+    let own = cluster.local.name
+    let deadline = ContinuousClock.now + ModuleLimits.peerWait
     guard !cluster.isWorker || source.lacksCredentials else { return nil }
     waiting: while ContinuousClock.now < deadline {
       for node in cluster.view.members.filter(\.state.isLive).map(\.name).sorted() where node != own {

@@ -67,7 +67,8 @@ public distributed actor RateLimitActor: MeshActor {
       )
     }
     var own = ask
-    (own.borrower, own.lent) = (nil, 0)
+    own.borrower = nil
+    own.lent = 0
     return own
   }
 

@@ -22,7 +22,8 @@ public distributed actor ReachabilityActor: MeshActor {
   private let doubted: @Sendable () -> Void
 
   public init(cluster: ClusterRuntime, doubted: @escaping @Sendable () -> Void, actorSystem: SocketActorSystem) {
-    (self.cluster, self.doubted) = (cluster, doubted)
+    self.cluster = cluster
+    self.doubted = doubted
     self.actorSystem = actorSystem
   }
 

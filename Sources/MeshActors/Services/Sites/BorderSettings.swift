@@ -7,5 +7,8 @@ public struct BorderSettings: Sendable, Hashable {
   /// The port to listen on, if a router forwards the port of `address` to another one.
   public var port: UInt16?
 
-  public init(address: BorderAddress?, port: UInt16?) { (self.address, self.port) = (address, port) }
+  public init(address: BorderAddress?, port: UInt16?) {
+    self.address = address
+    self.port = port
+  }
 }

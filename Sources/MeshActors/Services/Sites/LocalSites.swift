@@ -15,7 +15,7 @@ public struct SiteSnapshot: Sendable {
     public let isLive: Bool
   }
 
-  package var ledger: SiteRecords = SiteRecords()
+  package var ledger: SiteRecords = .init()
   /// The borders of this site.
   public internal(set) var borders: [NodeName: Border] = [:]
   public internal(set) var sites: [DNSLabel: SiteView] = [:]
@@ -44,7 +44,7 @@ public struct SiteSnapshot: Sendable {
 
 /// Where the publisher of snapshots, the proxy's workers and the `SiteController` meet, without waiting for each other.
 public final class LocalSites: SiteCrossing, SnapshotSubscriber {
-  package let changes: Wakeup = Wakeup()
+  package let changes: Wakeup = .init()
   package let runtime: Mutex<BorderRuntime?> = Mutex(nil)
   /// The sites of the newest snapshot, which become `current` when the workers serve it.
   let compiled: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())

@@ -14,7 +14,8 @@ struct SiteBundles {
     for (site, trust) in ledger.trust {
       guard let domain = ledger.records[site]?.trustDomain else { continue }
       guard old.sources[domain]?.trust != trust else {
-        (bundles[domain], sources[domain]) = (old.bundles[domain], old.sources[domain])
+        bundles[domain] = old.bundles[domain]
+        sources[domain] = old.sources[domain]
         continue
       }
       var parsed: [SiteAuthority: Certificate] = [:]
@@ -27,7 +28,8 @@ struct SiteBundles {
   }
 
   private static func bundle(of domain: String, _ parsed: [SiteAuthority: Certificate], version: UInt64) -> TrustBundle? {
-    var (ofNodes, ofOperator): ([Certificate], [Certificate]) = ([], [])
+    var ofNodes: [Certificate] = []
+    var ofOperator: [Certificate] = []
     var workers: [NodeName: KnownNodes.Worker] = [:]
     for (authority, certificate) in parsed.sorted(by: { $0.key.certificate.lexicographicallyPrecedes($1.key.certificate) }) {
       switch authority.holder {
@@ -38,7 +40,7 @@ struct SiteBundles {
           name: name, authorities: (workers[name]?.authorities ?? []) + [certificate], grant: Set(grant))
       }
     }
-    let nodes: KnownNodes = KnownNodes(authorities: ofNodes, workers: Array(workers.values), version: version)
+    let nodes = KnownNodes(authorities: ofNodes, workers: Array(workers.values), version: version)
     return try? TrustBundle(trustDomain: domain, authorities: ofNodes + ofOperator, version: version, nodes: nodes)
   }
 }

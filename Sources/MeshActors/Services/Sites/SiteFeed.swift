@@ -14,10 +14,10 @@ package struct SiteFeed: SnapshotInput {
   private let sites: LocalSites
   private let cluster: DNSLabel
   private let isBorder: Bool
-  private var current: SiteSnapshot = SiteSnapshot()
+  private var current: SiteSnapshot = .init()
   private let local: NodeName
   private let clock: WallClock
-  private var siteBundles: SiteBundles = SiteBundles()
+  private var siteBundles: SiteBundles = .init()
   /// The borders' rows, keyed by border, site and name.
   private var rows: [NodeName: [String: [String: BorderRow]]] = [:]
   private var stale: Set<String> = []

@@ -24,7 +24,10 @@ public struct SiteRecords: Sendable {
   package mutating func update(_ control: ControlState) -> Bool {
     let mesh: MeshRecords = control.auxiliary.mesh
     guard mesh[Self.sites] != storedSites || mesh[Self.authorities] != storedAuthorities else { return false }
-    (storedSites, storedAuthorities, records, trust) = (mesh[Self.sites], mesh[Self.authorities], [:], [:])
+    storedSites = mesh[Self.sites]
+    storedAuthorities = mesh[Self.authorities]
+    records = [:]
+    trust = [:]
     for record in storedSites.values.compactMap({ try? SiteRecord(decoding: $0.bytes) }) { records[record.name] = record }
     for (key, stored) in storedAuthorities {
       guard let site = try? DNSLabel(String(key.namespace.dropFirst())) else { continue }
@@ -48,8 +51,9 @@ public struct SiteRecords: Sendable {
 
   /// Returns an empty change that commits only while the site and its CAs are as they were read.
   private func change(of site: DNSLabel) -> AuxiliaryChange {
-    var change: AuxiliaryChange = AuxiliaryChange()
-    let (record, version): (RecordKey, RecordKey) = (Self.sites.key(name: site.string), Self.key(Self.versionName, of: site))
+    var change = AuxiliaryChange()
+    let record = Self.sites.key(name: site.string)
+    let version = Self.key(Self.versionName, of: site)
     change.preconditions = [
       record: storedSites[record]?.version ?? .zero, version: storedAuthorities[version]?.version ?? .zero,
     ]

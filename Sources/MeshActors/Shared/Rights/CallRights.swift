@@ -10,7 +10,10 @@ public enum CallRights {
     let callers: Set<PeerClass>
     /// The words that complete "may not …" in a refusal.
     let act: String
-    init(_ callers: Set<PeerClass>, _ act: String) { (self.callers, self.act) = (callers, act) }
+    init(_ callers: Set<PeerClass>, _ act: String) {
+      self.callers = callers
+      self.act = act
+    }
   }
 
   /// Calls that hand out or take the cluster's keys wait until the log has admitted the caller.

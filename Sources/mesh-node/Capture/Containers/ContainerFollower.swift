@@ -9,7 +9,7 @@ import Problems
 final class ContainerFollower {
   private struct Followed {
     var container: EngineContainer
-    var since: UInt64 = UInt64(max(0, Date().timeIntervalSince1970) * 1000)
+    var since: UInt64 = .init(max(0, Date().timeIntervalSince1970) * 1000)
     /// It began to run while the follower did, and no runtime has asked.
     var isUnheld: Bool = false
     var lastCaptured: ContinuousClock.Instant = .now
@@ -18,7 +18,7 @@ final class ContainerFollower {
     var nextAttempt: ContinuousClock.Instant = .now
     var link: FollowerSocket?
     var told: FollowerSocket.Order?
-    var report: FollowerSocket.Report = FollowerSocket.Report()
+    var report: FollowerSocket.Report = .init()
     var stoppingUntil: ContinuousClock.Instant?
     /// The runtime, which starts or signals the container when this closes.
     var waiting: FollowerSocket?
@@ -44,7 +44,7 @@ final class ContainerFollower {
   private var nodeLastSeen: ContinuousClock.Instant = .now
   private var reported: [String] = []
   private var hasListed: Bool = false
-  private let exposure: LabelExposure = LabelExposure()
+  private let exposure: LabelExposure = .init()
   private var nextReport: ContinuousClock.Instant = .now
   private var nextLookAtPorts: ContinuousClock.Instant = .now
 
@@ -157,7 +157,8 @@ final class ContainerFollower {
     if let link = one.link, exchange(&one.told, with: order) != order { link.send(order) }
     guard one.child == nil, .now >= one.nextAttempt else { return nil }
     if isCapturedWithAnother(one.container) {
-      (one.waiting, one.lastCaptured) = (nil, .now)
+      one.waiting = nil
+      one.lastCaptured = .now
       return nil
     }
     if let obstacle = plan.obstacle(one.container) {
@@ -182,7 +183,8 @@ final class ContainerFollower {
 
   private func start(_ process: pid_t, _ container: EngineContainer) throws -> ChildProcess {
     var environment = currentEnvironment()
-    (environment["NOTIFY_SOCKET"], environment[FollowerSocket.variable]) = (nil, path)
+    environment["NOTIFY_SOCKET"] = nil
+    environment[FollowerSocket.variable] = path
     return try ChildProcess(
       [ProgramArguments.all[0], "attach", "--pid=\(process)"] + plan.arguments(for: container), environment: environment,
       diesWithParent: true)

@@ -27,7 +27,9 @@ struct ContainerPlan {
 
   /// - Parameter containers: those that exist; none where the arguments are complete.
   init(_ selector: ContainerSelector, _ given: Arguments, engine: ContainerEngine, containers: [EngineContainer]) throws {
-    (self.selector, self.engine, client) = (selector, engine, try AdminClient(given))
+    self.selector = selector
+    self.engine = engine
+    client = try AdminClient(given)
     let flags = given.flag("ignore-health") ? ["--ignore-health"] : []
     ignoresEngineHealth =
       !flags.isEmpty || ["health-path", "health-grpc", "health-exec", "health-port"].contains { given.value($0) != nil }
@@ -36,14 +38,20 @@ struct ContainerPlan {
     let (ports, address): ([UInt16], String?)
     if case .project = selector {
       let options = try ProjectOptions(given, namespace: selector.serviceName, containers: containers)
-      (workloads, namespace, shared) = (.project(options.project), options.namespace, options.shared)
+      workloads = .project(options.project)
+      namespace = options.namespace
+      shared = options.shared
       arguments = options.shared + options.own + flags
-      (ports, address) = (options.project.furtherPorts.values.flatMap(\.self), nil)
+      ports = options.project.furtherPorts.values.flatMap(\.self)
+      address = nil
     } else {
       let options = try Self.options(of: selector, given, containers)
-      (workloads, namespace, shared) = (.alike(options.request), options.request.namespace, options.run)
+      workloads = .alike(options.request)
+      namespace = options.request.namespace
+      shared = options.run
       arguments = options.run + flags + (onlyProject.map { ["--only-project=\($0)"] } ?? [])
-      (ports, address) = (options.request.ports, options.request.address)
+      ports = options.request.ports
+      address = options.request.address
     }
     let captured = capture.exclusions.capturedPorts(of: ports, listeningAt: try address.map(Command.applicationAddress) ?? .any)
     guardRules = capture.failsClosed ? ContainerGuard(selector, ports: captured, exclusions: capture.exclusions) : nil

@@ -26,7 +26,8 @@ struct ContainerProblems {
 
   /// - Parameter isUnheld: the follower has seen it start without being asked.
   func late(_ containers: [EngineContainer], isUnheld: (EngineContainer) -> Bool = { _ in false }) -> Problem? {
-    let (isPodman, hasHook) = (plan.engine.isPodman, PodmanHook.isInstalled)
+    let isPodman = plan.engine.isPodman
+    let hasHook = PodmanHook.isInstalled
     let names = containers.filter { isPodman ? !hasHook || isUnheld($0) : $0.runtime != DockerDaemonFile.runtime }.map(\.name)
     guard !names.isEmpty else { return nil }
     let remedy =

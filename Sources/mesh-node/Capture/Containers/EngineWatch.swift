@@ -69,7 +69,11 @@ final class EngineWatch: @unchecked Sendable {
     guard let descriptor = events?.descriptor else { return false }
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)
     let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))
-    if count == 0 || count < 0 && errno != EAGAIN { (events, unread, nextLook) = (nil, [], min(nextLook, .now + Self.tick)) }
+    if count == 0 || count < 0 && errno != EAGAIN {
+      events = nil
+      unread = []
+      nextLook = min(nextLook, .now + Self.tick)
+    }
     guard count > 0 else { return false }
     let lines = (unread + chunk[..<count]).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
     unread = Array((lines.last ?? []).suffix(Self.eventBytesMax))
@@ -100,7 +104,10 @@ final class EngineWatch: @unchecked Sendable {
         try closed.rules.loadGate(admitting: interfaces, by: closed.host)
       }
       if events != nil { nextLook = .now + Self.quietInterval }
-      tell { ($0.containers, $0.problem) = (containers, nil) }
+      tell {
+        $0.containers = containers
+        $0.problem = nil
+      }
     } catch {
       tell { $0.problem = "\(error)" }
     }

@@ -7,7 +7,7 @@ final class FollowerLink {
   private(set) var order: FollowerSocket.Order
   /// What the node knows.
   private var told: WorkloadRequest?
-  private var report: FollowerSocket.Report = FollowerSocket.Report() {
+  private var report: FollowerSocket.Report = .init() {
     didSet { if report != oldValue { socket.send(report) } }
   }
 
@@ -17,7 +17,8 @@ final class FollowerLink {
     guard let socket = FollowerSocket(connectingTo: path),
       let order = socket.receive(FollowerSocket.Order.self, within: .seconds(30))
     else { throw CommandFailure("the follower at \(path) does not answer") }
-    (self.socket, self.order) = (socket, order)
+    self.socket = socket
+    self.order = order
   }
 
   var descriptor: Int32? { socket.hasEnded ? nil : socket.descriptor }
@@ -29,7 +30,11 @@ final class FollowerLink {
     if report.isRegistered { try discovery?.update(connection) }
     // A closed connection will register with it.
     let request = connection.request
-    guard connection.descriptor != nil else { return (told, report.isRegistered) = (request, false) }
+    guard connection.descriptor != nil else {
+      told = request
+      report.isRegistered = false
+      return
+    }
     guard told?.notReady != request.notReady || told?.ports != request.ports else { return }
     if (try? connection.client.call(AdminAPI.updateWorkload, request, timeout: .seconds(5))) != nil { told = request }
   }
@@ -39,12 +44,14 @@ final class FollowerLink {
   private func withdraw(_ connection: RegistrationConnection) {
     let request = connection.request
     if connection.descriptor != nil { _ = try? connection.client.withdraw(request.workloadName, in: request.namespace) }
-    (connection.request.isWithdrawn, report.isWithdrawn) = (true, true)
+    connection.request.isWithdrawn = true
+    report.isWithdrawn = true
   }
 
   /// The container has ignored its stop signal.
   private func resume(_ connection: RegistrationConnection) {
     connection.close()
-    (connection.request.isWithdrawn, report.isWithdrawn) = (nil, false)
+    connection.request.isWithdrawn = nil
+    report.isWithdrawn = false
   }
 }

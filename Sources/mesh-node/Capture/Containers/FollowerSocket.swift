@@ -34,7 +34,7 @@ final class FollowerSocket {
   static let directory: String = "/run/mesh-containers"
   /// Tells `attach --pid` the path of its follower's socket.
   static let variable: String = "MESH_FOLLOWER_SOCKET"
-  private static let type: Int32 = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
+  private static let type: Int32 = .init(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue)
 
   let descriptor: Int32
   private(set) var hasEnded: Bool = false

@@ -17,7 +17,9 @@ final class PortDiscovery {
   private var nextLook: ContinuousClock.Instant = .now
 
   init(of process: pid_t, _ network: ApplicationNetwork, _ exclusions: Exclusions) {
-    (self.process, self.network, self.exclusions) = (process, network, exclusions)
+    self.process = process
+    self.network = network
+    self.exclusions = exclusions
   }
 
   /// Without those that the kernel seems to have chosen.
@@ -39,7 +41,9 @@ final class PortDiscovery {
     for port in found {
       let name = ComposeProject.name(ofPort: port, of: request.service)
       if request.port == 0 {
-        (request.port, request.portName, request.protocol) = (port, name, PortProtocol(portName: name, number: port).rawValue)
+        request.port = port
+        request.portName = name
+        request.protocol = PortProtocol(portName: name, number: port).rawValue
       } else {
         request.otherPorts = (request.otherPorts ?? [:]).merging([name: port]) { $1 }
       }

@@ -9,7 +9,7 @@ struct ProjectOptions {
   private static let allowed: Set<String> = ["namespace", "port", "label", "exclude", "exclude-inbound", "fail-closed"]
 
   let namespace: String
-  private(set) var project: ComposeProject = ComposeProject(portsMax: WorkloadRequest.portsMax)
+  private(set) var project: ComposeProject = .init(portsMax: WorkloadRequest.portsMax)
   /// Those that hold for every container.
   let shared: [String]
 
@@ -26,7 +26,8 @@ struct ProjectOptions {
     var common = given
     common.values["port"] = nil
     let options = try AttachOptions(common, defaults: ["--service=project", "--namespace=\(defaultNamespace)"])
-    (namespace, shared) = (options.request.namespace, options.run.filter { $0 != "--service=project" })
+    namespace = options.request.namespace
+    shared = options.run.filter { $0 != "--service=project" }
     project.except = Set(given.allValues("except"))
     for text in given.allValues("port") {
       let parts = text.split(separator: "=")

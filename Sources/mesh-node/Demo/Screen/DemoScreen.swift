@@ -23,7 +23,8 @@ struct DemoScreen {
     defer { hasBegun = true }
     guard Terminal.isInteractive else { return showLines(view, at: now) }
     // A terminal that tells no size is taken for the classic one. The last row has the cursor.
-    let (columns, rows) = (Int(cl_terminal_columns(STDOUT_FILENO)), Int(cl_terminal_rows(STDOUT_FILENO)))
+    let columns = Int(cl_terminal_columns(STDOUT_FILENO))
+    let rows = Int(cl_terminal_rows(STDOUT_FILENO))
     let layout = DemoLayout(view: view, columns: columns > 0 ? max(20, columns) : 80, rows: (rows > 0 ? rows : 24) - 1)
     // What the window shows goes into its history, instead of being overwritten.
     if !hasBegun { Terminal.write(String(repeating: "\n", count: layout.rows)) }

@@ -46,7 +46,10 @@ struct FlightWindow: Sendable {
     acknowledged = probe.end
     let isOfEmptyPath = probe.inFlight <= (isDraining ? size / Self.probesPerWindow : 0) && probes.isEmpty
     var base = min(least?.roundTrip ?? roundTrip, roundTrip)
-    if isDraining, isOfEmptyPath { (base, isDraining) = (roundTrip, false) }
+    if isDraining, isOfEmptyPath {
+      base = roundTrip
+      isDraining = false
+    }
     let hasQueue = roundTrip > base * 1.125 + .milliseconds(2)
     if let least, hasQueue {
       self.least = (base, least.at)

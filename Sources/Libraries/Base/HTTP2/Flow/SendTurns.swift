@@ -21,8 +21,8 @@ struct SendTurns: Sendable {
     }
   }
 
-  private var small: Queue = Queue()
-  private var bulk: Queue = Queue()
+  private var small: Queue = .init()
+  private var bulk: Queue = .init()
 
   /// Streams that have closed meanwhile count, too.
   var count: Int { small.count + bulk.count }

@@ -30,7 +30,10 @@ struct FrameHead: Sendable {
   let stream: Int32
 
   init(_ kind: Kind, _ flags: Flags = [], stream: Int32 = 0, length: Int) {
-    (self.kind, self.flags, self.stream, self.length) = (kind, flags, stream, length)
+    self.kind = kind
+    self.flags = flags
+    self.stream = stream
+    self.length = length
   }
 
   @inline(__always) init(in bytes: Span<UInt8>, at start: Int) {

@@ -6,7 +6,7 @@ struct FrameQueue: Sendable {
   /// The capacity that an empty queue keeps.
   private static let warmBytes: Int = 64 * 1024
 
-  var encoder: HPACKEncoder = HPACKEncoder()
+  var encoder: HPACKEncoder = .init()
   private var bytes: [UInt8] = []
   /// The answers to PING and SETTINGS among the frames.
   private(set) var acknowledgements: Int = 0
@@ -49,7 +49,8 @@ struct FrameQueue: Sendable {
   }
 
   private mutating func endHeaders(from start: Int, stream: Int32, ends: Bool) {
-    let (length, ending): (Int, FrameHead.Flags) = (bytes.count - start - FrameHead.byteCount, ends ? .endStream : [])
+    let length = bytes.count - start - FrameHead.byteCount
+    let ending: FrameHead.Flags = ends ? .endStream : []
     guard length <= FrameHead.payloadBytesMax else { return splitHeaders(from: start, stream: stream, ending) }
     let word = FrameHead(.headers, ending.union(.endHeaders), stream: stream, length: length).firstWord
     var all = bytes.mutableSpan

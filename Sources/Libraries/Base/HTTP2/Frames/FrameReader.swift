@@ -16,7 +16,7 @@ struct FrameReader: Sendable {
   private enum Phase { case preface, head, payload, padLength, body, padding }
 
   /// Of the frame to which the last piece belongs.
-  private(set) var head: FrameHead = FrameHead(.unknown, length: 0)
+  private(set) var head: FrameHead = .init(.unknown, length: 0)
   /// Of a DATA frame, without its padding.
   private(set) var bodyLength: Int = 0
   private var phase: Phase
@@ -48,12 +48,15 @@ struct FrameReader: Sendable {
           phase = .head
           return .collected
         }
-        (phase, position) = (.head, position + head.length)
+        phase = .head
+        position += head.length
         return .payload((position - head.length)..<position)
       case .body:
-        let (count, isFirst) = (min(remaining, available), remaining == bodyLength)
+        let count = min(remaining, available)
+        let isFirst = remaining == bodyLength
         guard count > 0 || remaining == 0 else { return nil }
-        (remaining, position) = (remaining - count, position + count)
+        remaining -= count
+        position += count
         let isLast = remaining == 0
         if isLast { (phase, remaining) = head.has(.padded) ? (.padding, head.length - 1 - bodyLength) : (.head, 0) }
         return .body((position - count)..<position, isFirst: isFirst, isLast: isLast)
@@ -78,7 +81,9 @@ struct FrameReader: Sendable {
       guard head.length > 0 else { throw .violation(.frameSizeError) }
       phase = .padLength
     } else {
-      (phase, bodyLength, remaining) = (.body, head.length, head.length)
+      phase = .body
+      bodyLength = head.length
+      remaining = head.length
     }
   }
 
@@ -87,7 +92,9 @@ struct FrameReader: Sendable {
     if phase == .padLength {
       bodyLength = head.length - 1 - Int(bytes[position])
       guard bodyLength >= 0 else { throw .violation(.protocolError) }
-      (phase, remaining, position) = (.body, bodyLength, position + 1)
+      phase = .body
+      remaining = bodyLength
+      position += 1
       return
     }
     let count = min(remaining, bytes.count - position)
@@ -97,7 +104,8 @@ struct FrameReader: Sendable {
         throw .violation(.protocolError)
       }
     }
-    (remaining, position) = (remaining - count, position + count)
+    remaining -= count
+    position += count
     if remaining == 0 { phase = .head }
   }
 

@@ -18,7 +18,10 @@ struct PeerSettings: Sendable {
 
   /// Takes the payload of a SETTINGS frame, and calls `limitTable` with each size of the HPACK table in it.
   mutating func apply(_ payload: Span<UInt8>, on role: HTTP2Role, limitTable: (Int) -> Void) throws(HTTP2Error) {
-    if !hasArrived { (hasArrived, concurrentStreams) = (true, .max) }
+    if !hasArrived {
+      hasArrived = true
+      concurrentStreams = .max
+    }
     for start in stride(from: 0, to: payload.count, by: Setting.byteCount) {
       let value = payload.number(at: start + 2)
       var isValid = true

@@ -24,7 +24,7 @@ public final class HTTP2Stream {
     var refusal: MessageError?
     /// The bytes that the body still lacks, if its length was announced.
     var bodyBytesLeft: UInt64?
-    var window: ReceiveWindow = ReceiveWindow()
+    var window: ReceiveWindow = .init()
     /// Body bytes delivered and not yet consumed: the stream's window stays closed by them.
     var unconsumed: Int = 0
     /// Those of them that the connection's window stays closed by, too.
@@ -56,13 +56,13 @@ public final class HTTP2Stream {
   /// An object that the session's user keeps with the stream; released when the stream closes.
   public var owner: AnyObject?
   /// The request that arrived (server).
-  public var request: RequestHead = RequestHead()
+  public var request: RequestHead = .init()
   /// The response that arrived (client): interim, then final.
-  public var response: ResponseHead = ResponseHead()
+  public var response: ResponseHead = .init()
   /// The trailers that arrived; valid in `messageEnded`.
-  public var trailers: HeaderBlock = HeaderBlock()
+  public var trailers: HeaderBlock = .init()
 
-  var state: State = State()
+  var state: State = .init()
   /// Client: the protocol that the request asked for.
   var upgrade: [UInt8]?
   var sendBuffer: [UInt8] = []
@@ -83,7 +83,10 @@ public final class HTTP2Stream {
 
   /// Frees the send buffer if it is empty: for streams that stay open and are seldom written to.
   public func releaseSendBuffer() {
-    if pending == 0 { (sendBuffer, state.sendStart) = ([], 0) }
+    if pending == 0 {
+      sendBuffer = []
+      state.sendStart = 0
+    }
   }
 
   func reset(id: Int32, slot: Int) {
@@ -107,7 +110,10 @@ public final class HTTP2Stream {
 
   /// Drops what waits to be sent.
   func discardPending() {
-    if pending > 0 || sendBuffer.capacity > Self.warmBytes { (sendBuffer, state.sendStart) = ([], 0) }
+    if pending > 0 || sendBuffer.capacity > Self.warmBytes {
+      sendBuffer = []
+      state.sendStart = 0
+    }
     if sendTrailers != nil { sendTrailers = nil }
   }
 }

@@ -21,7 +21,7 @@ struct MessageReader {
   private let continuationsMax: Int
   private let headBytesMax: Int
 
-  private var decoder: HPACKDecoder = HPACKDecoder()
+  private var decoder: HPACKDecoder = .init()
   private var requestFields: RequestFields
   private var responseFields: ResponseFields
   private let trailerFields: TrailerFields
@@ -32,7 +32,8 @@ struct MessageReader {
     requestFields = RequestFields(options: options)
     responseFields = ResponseFields(limits: limits.message)
     trailerFields = TrailerFields(limits: limits.message)
-    (continuationsMax, headBytesMax) = (limits.continuations, limits.message.headBytes)
+    continuationsMax = limits.continuations
+    headBytesMax = limits.message.headBytes
   }
 
   // MARK: Frames
@@ -48,7 +49,8 @@ struct MessageReader {
   }
 
   mutating func beginBlock(_ head: FrameHead, _ fragment: Span<UInt8>) {
-    (openHead, continuations) = (head, 0)
+    openHead = head
+    continuations = 0
     fragments.append(fragment)
   }
 
@@ -101,7 +103,8 @@ struct MessageReader {
 
   private mutating func finishRequest(of stream: HTTP2Stream, ends: Bool) throws(MessageError) -> Section {
     try requestFields.finish(&stream.request, ends: ends)
-    (stream.state.method, stream.state.isExtendedConnect) = (stream.request.method, stream.request.wantsUpgrade)
+    stream.state.method = stream.request.method
+    stream.state.isExtendedConnect = stream.request.wantsUpgrade
     switch stream.request.framing {
     case .length(let count): stream.state.bodyBytesLeft = count
     case .none where !stream.request.wantsUpgrade: stream.state.bodyBytesLeft = 0

@@ -13,7 +13,8 @@ struct StreamTable {
 
   subscript(id: Int32) -> HTTP2Stream? {
     let ids = ids.span
-    var (low, high) = (0, ids.count)
+    var low = 0
+    var high = ids.count
     while low < high {
       let middle = (low &+ high) >> 1
       if ids[middle] < id { low = middle &+ 1 } else { high = middle }
@@ -35,7 +36,8 @@ struct StreamTable {
   /// False if the stream was closed already.
   mutating func close(_ stream: HTTP2Stream) -> Bool {
     guard let slot = stream.state.slot else { return false }
-    (streams[slot], stream.state.slot) = (nil, nil)
+    streams[slot] = nil
+    stream.state.slot = nil
     count -= 1
     if spare.count < Self.spareMax { spare.append(stream) }
     return true

@@ -207,7 +207,8 @@ extension ProxyProtocol {
       return
     }
     let family = source.address.count == 4 ? "TCP4" : "TCP6"
-    let (from, to) = (AddressText.text(source.address), AddressText.text(destination.address))
+    let from = AddressText.text(source.address)
+    let to = AddressText.text(destination.address)
     output.append(contentsOf: "PROXY \(family) \(from) \(to) \(source.port) \(destination.port)\r\n".utf8)
   }
 

@@ -16,9 +16,16 @@ public struct CheckedField: Sendable {
   /// The value has no control byte, and no blank at either end.
   private(set) var hasValidValue: Bool = false
 
-  init(_ kind: Kind) { (self.kind, hash) = (kind, UInt32(kind.rawValue)) }
+  init(_ kind: Kind) {
+    self.kind = kind
+    hash = UInt32(kind.rawValue)
+  }
 
-  init(_ field: HeaderField) { (kind, hash, known) = (.regular, field.hash, field.known) }
+  init(_ field: HeaderField) {
+    kind = .regular
+    hash = field.hash
+    known = field.known
+  }
 
   init(name: Span<UInt8>, value: Span<UInt8>) {
     self.init(name: name)
@@ -32,7 +39,8 @@ public struct CheckedField: Sendable {
     } else if !name.isEmpty, name[0] == UInt8(ascii: ":") {
       kind = Self.pseudoKind(of: name)
     } else if let hash = HeaderName.hash(ofToken: name, allowsUppercase: false) {
-      (self.hash, kind) = (hash, Bytes.contains(name, UInt8(ascii: "_")) ? .withUnderscore : .regular)
+      self.hash = hash
+      kind = Bytes.contains(name, UInt8(ascii: "_")) ? .withUnderscore : .regular
     } else {
       kind = .malformed
     }

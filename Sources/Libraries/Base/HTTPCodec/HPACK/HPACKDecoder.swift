@@ -6,7 +6,7 @@ public struct HPACKError: Error, Hashable, Sendable {}
 /// Decodes the header blocks that one connection receives (RFC 7541).
 public struct HPACKDecoder: Sendable {
   private let predefined: HPACKTable = HPACKTable.predefined
-  private var table: HPACKTable = HPACKTable()
+  private var table: HPACKTable = .init()
   /// The name and the value of the literal field at hand.
   private var literal: [UInt8] = []
 
@@ -74,7 +74,8 @@ public struct HPACKDecoder: Sendable {
     }
     let nameCount = text.count
     try Self.readString(in: block, &position, into: &text)
-    let (name, value) = (text.span.extracting(first: nameCount), text.span.extracting(droppingFirst: nameCount))
+    let name = text.span.extracting(first: nameCount)
+    let value = text.span.extracting(droppingFirst: nameCount)
     field.check(value: value)
     take(field, name, value)
     if isIndexed { table.insert(field, name: name, value: value) }
@@ -109,7 +110,8 @@ public struct HPACKDecoder: Sendable {
     while position < block.count, shift <= 28 {
       let byte = block[position]
       value += Int(byte & 0x7F) << shift
-      (position, shift) = (position + 1, shift + 7)
+      position += 1
+      shift += 7
       if byte < 0x80 { return value }
     }
     throw HPACKError()

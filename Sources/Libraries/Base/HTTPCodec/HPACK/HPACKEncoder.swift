@@ -19,7 +19,7 @@ public struct HPACKEncoder: Sendable {
     case never
   }
 
-  private var table: HPACKTable = HPACKTable()
+  private var table: HPACKTable = .init()
   /// The number of the newest entry. Numbers wrap around, which does no harm: an entry is compared before it is used.
   private var newest: UInt8 = 0
   /// The numbers of entries, two for each hash of a field and two for each hash of a name.
@@ -110,7 +110,8 @@ public struct HPACKEncoder: Sendable {
   }
 
   private mutating func writeFields(of headers: borrowing HeaderBlock, to output: inout ByteCursor) {
-    let (bytes, fields) = (headers.bytes.span, headers.fields.span)
+    let bytes = headers.bytes.span
+    let fields = headers.fields.span
     for i in fields.indices {
       let field = fields[i]
       guard let indexing = Self.indexing(of: field, in: bytes) else { continue }
@@ -151,7 +152,8 @@ public struct HPACKEncoder: Sendable {
     _ field: CheckedField, _ name: Span<UInt8>, _ value: Span<UInt8>, _ indexing: Indexing, hash: UInt64,
     to output: inout ByteCursor
   ) {
-    let (nameSlot, fieldSlot) = (Int(field.hash >> 8 & 63), Int(hash >> 57))
+    let nameSlot = Int(field.hash >> 8 & 63)
+    let fieldSlot = Int(hash >> 57)
     let (first, second) = byName[nameSlot]
     let nameIndex = StaticIndex.ofName(field) ?? index(of: first, field, name) ?? index(of: second, field, name)
     // Otherwise a name whose values never repeat would be spelled out in every message.

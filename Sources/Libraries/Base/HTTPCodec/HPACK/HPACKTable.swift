@@ -23,7 +23,8 @@ struct HPACKTable: Sendable {
     var table = HPACKTable()
     for text in predefinedFields.reversed() {
       let parts = text.utf8.split(separator: UInt8(ascii: "="))
-      let (name, value) = (Array(parts[0]), parts.count > 1 ? Array(parts[1]) : [])
+      let name = Array(parts[0])
+      let value = parts.count > 1 ? Array(parts[1]) : []
       table.insert(CheckedField(name: name.span, value: value.span), name: name.span, value: value.span)
     }
     return table

@@ -2,7 +2,7 @@ import Primitives
 
 /// HPACK's Huffman code (RFC 7541 appendix B). It is canonical, so the lengths of its codes determine it.
 struct HuffmanCode: Sendable {
-  static let shared: HuffmanCode = HuffmanCode()
+  static let shared: HuffmanCode = .init()
 
   /// In bits, of each byte and of the end-of-string symbol.
   private static let lengths: InlineArray<257, UInt8> = [
@@ -59,7 +59,8 @@ struct HuffmanCode: Sendable {
   }
 
   func encode(_ text: Span<UInt8>, to output: inout ByteCursor) {
-    var (bits, count): (UInt64, Int) = (0, 0)
+    var bits: UInt64 = 0
+    var count = 0
     for i in text.indices {
       let length = Int(Self.lengths[Int(text[i])])
       bits = bits << length | UInt64(codes[Int(text[i])])
@@ -82,12 +83,15 @@ struct HuffmanCode: Sendable {
   private func decode(_ coded: Span<UInt8>, to text: inout ByteCursor) -> Bool {
     let short = short.span
     // The unread bits are the highest of `bits`.
-    var (bits, count, next): (UInt64, Int, Int) = (0, 0, 0)
+    var bits: UInt64 = 0
+    var count = 0
+    var next = 0
     while true {
       if count < Self.longest {
         while count <= 56, next < coded.count {
           bits |= UInt64(coded[next]) &<< (56 &- count)
-          (count, next) = (count &+ 8, next &+ 1)
+          count &+= 8
+          next &+= 1
         }
         if count < 8, bits == ~(UInt64.max &>> count) { return true }
       }

@@ -1,5 +1,5 @@
 extension MessageError {
-  public static let unfitForHPACK: MessageError = MessageError(.headTooLarge, status: 431)
+  public static let unfitForHPACK: MessageError = .init(.headTooLarge, status: 431)
 }
 
 extension RequestHead {

@@ -19,7 +19,8 @@ public enum DataDirectories {
 
   /// The lock counts only when the directory's owner made it: anybody can put such a name into `/tmp`.
   private static func isOne(_ directory: String) -> Bool {
-    var (lock, folder) = (stat(), stat())
+    var lock = stat()
+    var folder = stat()
     guard lstat(directory + lockName, &lock) == 0, stat(directory, &folder) == 0 else { return false }
     return lock.st_uid == folder.st_uid || lock.st_uid == geteuid()
   }

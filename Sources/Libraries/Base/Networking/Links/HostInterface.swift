@@ -19,9 +19,14 @@ public struct HostInterface: Hashable, Sendable {
   // From linux/rtnetlink.h, if_link.h, if_addr.h, if.h and if_arp.h.
   static let newLink: UInt16 = 16
   static let newAddress: UInt16 = 20
-  static let (peerAttribute, localAttribute, lifeAttribute, flagsAttribute): (UInt16, UInt16, UInt16, UInt16) = (1, 2, 6, 8)
-  private static let (hardwareAttribute, nameAttribute): (UInt16, UInt16) = (1, 3)
-  private static let (upWithCarrier, withoutARP): (UInt32, UInt32) = (0x1_0001, 0x80)
+  static let peerAttribute: UInt16 = 1
+  static let localAttribute: UInt16 = 2
+  static let lifeAttribute: UInt16 = 6
+  static let flagsAttribute: UInt16 = 8
+  private static let hardwareAttribute: UInt16 = 1
+  private static let nameAttribute: UInt16 = 3
+  private static let upWithCarrier: UInt32 = 0x1_0001
+  private static let withoutARP: UInt32 = 0x80
   private static let ethernet: UInt16 = 1
 
   /// The interfaces in a dump of links that is followed by one of addresses. Malformed messages are left out.

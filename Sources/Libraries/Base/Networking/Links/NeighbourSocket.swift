@@ -7,8 +7,11 @@ public final class NeighbourSocket {
   private let etherType: UInt16
 
   // From linux/if_packet.h, if_ether.h and asm-generic/socket.h.
-  private static let (packetLevel, addMembership, attachFilter): (Int32, Int32, Int32) = (263, 1, 26)
-  private static let (arp, ipv6): (UInt16, UInt16) = (0x0806, 0x86DD)
+  private static let packetLevel: Int32 = 263
+  private static let addMembership: Int32 = 1
+  private static let attachFilter: Int32 = 26
+  private static let arp: UInt16 = 0x0806
+  private static let ipv6: UInt16 = 0x86DD
   private static let forOtherHost: UInt8 = 3
   /// Solicitations and advertisements are far shorter.
   private static let packetBytesMax: Int = 512

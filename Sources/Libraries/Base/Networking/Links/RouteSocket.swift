@@ -7,11 +7,16 @@ public final class RouteSocket {
   private var sequence: UInt32 = 0
 
   // From linux/netlink.h, rtnetlink.h and if_addr.h.
-  private static let (failure, done, getLinks, deleteAddress, getAddresses): (UInt16, UInt16, UInt16, UInt16, UInt16) = (
-    2, 3, 18, 21, 22
-  )
-  private static let (dump, acknowledge, createOrReplace): (UInt16, UInt16, UInt16) = (0x301, 0x5, 0x505)
-  private static let (withoutDAD, withoutRoute): (UInt32, UInt32) = (0x2, 0x200)
+  private static let failure: UInt16 = 2
+  private static let done: UInt16 = 3
+  private static let getLinks: UInt16 = 18
+  private static let deleteAddress: UInt16 = 21
+  private static let getAddresses: UInt16 = 22
+  private static let dump: UInt16 = 0x301
+  private static let acknowledge: UInt16 = 0x5
+  private static let createOrReplace: UInt16 = 0x505
+  private static let withoutDAD: UInt32 = 0x2
+  private static let withoutRoute: UInt32 = 0x200
   private static let headerBytes: Int = 16
   /// The kernel fills no more in one part of a dump.
   private static let partBytesMax: Int = 32_768

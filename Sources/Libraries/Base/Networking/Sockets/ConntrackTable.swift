@@ -8,10 +8,15 @@ public final class ConntrackTable {
 
   // From linux/netlink.h and linux/netfilter/nfnetlink_conntrack.h.
   private static let netfilter: Int32 = 12
-  private static let (entry, get): (UInt16, UInt16) = (0x100, 0x101)
-  private static let (originalTuple, replyTuple): (UInt16, UInt16) = (1, 2)
-  private static let (addresses, ports): (UInt16, UInt16) = (1, 2)
-  private static let (protocolNumber, sourcePort, destinationPort): (UInt16, UInt16, UInt16) = (1, 2, 3)
+  private static let entry: UInt16 = 0x100
+  private static let get: UInt16 = 0x101
+  private static let originalTuple: UInt16 = 1
+  private static let replyTuple: UInt16 = 2
+  private static let addresses: UInt16 = 1
+  private static let ports: UInt16 = 2
+  private static let protocolNumber: UInt16 = 1
+  private static let sourcePort: UInt16 = 2
+  private static let destinationPort: UInt16 = 3
   /// `nlmsghdr` and `nfgenmsg`
   private static let headerBytes = 20
 

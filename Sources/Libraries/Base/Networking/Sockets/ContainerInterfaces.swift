@@ -10,7 +10,9 @@ public struct ContainerInterfaces: Sendable, Hashable {
   public let isOfProject: Bool
 
   public init(addresses: [AddressBlock], hasDefaultRoute: Bool, isOfProject: Bool) {
-    (self.addresses, self.hasDefaultRoute, self.isOfProject) = (addresses, hasDefaultRoute, isOfProject)
+    self.addresses = addresses
+    self.hasDefaultRoute = hasDefaultRoute
+    self.isOfProject = isOfProject
   }
 
   public func isOnLink(_ address: IPAddress) -> Bool { addresses.contains { $0.contains(address.bytes) } }

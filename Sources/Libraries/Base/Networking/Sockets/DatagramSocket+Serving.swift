@@ -36,7 +36,8 @@ extension DatagramSocket {
   }
 
   public borrowing func nextArrival(into buffer: UnsafeMutableRawBufferPointer) -> Arrival {
-    var (sender, local) = (sockaddr_storage(), sockaddr_storage())
+    var sender = sockaddr_storage()
+    var local = sockaddr_storage()
     let count = cl_receive_at(descriptor, buffer.baseAddress, buffer.count, &sender, &local)
     if count < 0 { return count == -Int(ECONNREFUSED) ? .ignored : .none }
     let length = socklen_t(MemoryLayout<sockaddr_storage>.size)

@@ -44,7 +44,9 @@ public final class SYNQueue: Sendable {
 
   /// Nil when no further one waits.
   public func next() -> SYN? {
-    var (id, source, destination) = (UInt32(0), sockaddr_storage(), sockaddr_storage())
+    var id = UInt32(0)
+    var source = sockaddr_storage()
+    var destination = sockaddr_storage()
     let length = socklen_t(MemoryLayout<sockaddr_storage>.size)
     while cl_queue_receive(descriptor, &id, &source, &destination) == 0 {
       if let source = SocketAddress(source, length: length), let destination = SocketAddress(destination, length: length) {

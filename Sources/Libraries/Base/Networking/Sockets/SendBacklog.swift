@@ -37,19 +37,24 @@ public struct SendBacklog: Sendable {
   @inline(__always) public mutating func wrote(_ count: Int) { credit &-= count }
 
   @inline(never) private mutating func ask(_ descriptor: Int32) {
-    (credit, isWaiting) = (0, false)
+    credit = 0
+    isWaiting = false
     guard let (unsent, rate) = Self.measure(descriptor) else { return credit = .max }
     let target = min(max(Int(clamping: rate / Self.fillsPerSecond), Self.bytes.lowerBound), Self.bytes.upperBound)
     credit = target
     let isFull = unsent >= target / 2
     if isFull || lowWater != 0, lowWater != target {
-      (lowWater, piece) = (Int32(target), max(Self.pieceMin, target / 4))
+      lowWater = Int32(target)
+      piece = max(Self.pieceMin, target / 4)
       _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, &lowWater, socklen_t(MemoryLayout<Int32>.size))
     }
     guard isFull else { return }
     // Only a socket that has been found full says when it has room.
     var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-    if poll(&entry, 1, 0) == 0 { (credit, isWaiting) = (0, true) }
+    if poll(&entry, 1, 0) == 0 {
+      credit = 0
+      isWaiting = true
+    }
   }
 
   /// Nil for a socket that is not TCP's.

@@ -103,7 +103,11 @@ public struct PeerCredentials: Hashable, Sendable {
   public var user: uid_t
   public var group: gid_t
 
-  public init(process: pid_t, user: uid_t, group: gid_t) { (self.process, self.user, self.group) = (process, user, group) }
+  public init(process: pid_t, user: uid_t, group: gid_t) {
+    self.process = process
+    self.user = user
+    self.group = group
+  }
 }
 
 // The calls themselves, also for those who keep a plain descriptor.

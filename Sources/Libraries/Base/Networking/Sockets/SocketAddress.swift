@@ -16,7 +16,7 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
   public init?(_ text: some StringProtocol) {
     guard text.utf8.count <= 45 else { return nil }
     // The bytes of a generic string are many times slower to walk.
-    let text: String = String(text)
+    let text = String(text)
     guard text.utf8.allSatisfy(Self.isAddressByte) else { return nil }
     var v4 = in_addr()
     var v6 = in6_addr()

@@ -16,17 +16,30 @@ public final class SocketOwners {
 
   /// Offsets in `nlmsghdr`.
   private enum Header {
-    static let (length, type, flags, sequence) = (0, 4, 6, 8)
+    static let length = 0
+    static let type = 4
+    static let flags = 6
+    static let sequence = 8
   }
 
   /// Offsets of `inet_diag_req_v2` behind the header.
   private enum Request {
-    static let (family, transport, ports, source, destination, interface, cookie, bytes) = (16, 17, 24, 28, 44, 60, 64, 72)
+    static let family = 16
+    static let transport = 17
+    static let ports = 24
+    static let source = 28
+    static let destination = 44
+    static let interface = 60
+    static let cookie = 64
+    static let bytes = 72
   }
 
   /// Offsets of `inet_diag_msg` behind the header. The attributes that follow it are not read.
   private enum Response {
-    static let (state, user, inode, bytes) = (17, 80, 84, 88)
+    static let state = 17
+    static let user = 80
+    static let inode = 84
+    static let bytes = 88
   }
 
   public init() {}

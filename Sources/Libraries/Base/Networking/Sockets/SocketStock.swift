@@ -66,7 +66,8 @@ final class SocketStock: Sendable {
     var wait = pollfd(fd: maker, events: Int16(POLLIN), revents: 0)
     guard poll(&wait, 1, Int32(timeout.inMilliseconds)) > 0 else { return nil }
     var descriptors = [Int32](repeating: -1, count: Int(CL_DESCRIPTORS_MAX))
-    var (count, byte): (Int32, UInt8) = (0, 0)
+    var count: Int32 = 0
+    var byte: UInt8 = 0
     guard cl_receive_descriptors(maker, &byte, 1, &descriptors, &count) > 0 else { return nil }
     return Array(descriptors.prefix(Int(count)))
   }

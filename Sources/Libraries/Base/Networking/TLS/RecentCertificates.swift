@@ -3,7 +3,7 @@ import Synchronization
 /// Certificates that were parsed lately, by their bytes. OpenSSL 3.0 parses slower than it verifies, and the certificate of a node
 /// that joins comes to each peer several times: in its rows, in its proofs and in the log.
 final class RecentCertificates: Sendable {
-  static let shared: RecentCertificates = RecentCertificates()
+  static let shared: RecentCertificates = .init()
 
   private struct Generations {
     var young: [[UInt8]: Certificate] = [:]

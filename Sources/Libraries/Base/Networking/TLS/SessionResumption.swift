@@ -92,7 +92,8 @@ extension TLSSession {
     switch context.trust {
     case .nobody: break
     case .members(let trust, _), .reported(let trust):
-      let (identity, bundle): (SPIFFEID, TrustBundle) = (try leaf.spiffeID(), trust.bundle)
+      let identity = try leaf.spiffeID()
+      let bundle = trust.bundle
       if let refusal = (bundle.foreign[identity.trustDomain] ?? bundle).nodes?.refusal(of: leaf) { throw refusal }
       if case .members(let members) = expected, !members.contains(identity) {
         throw .unexpectedIdentity(identity.description)

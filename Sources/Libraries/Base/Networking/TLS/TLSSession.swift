@@ -180,7 +180,8 @@ public final class TLSSession {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
     var count = 0
-    let (hadPending, before) = (hasPending, BIO_number_read(SSL_get_rbio(ssl)))
+    let hadPending = hasPending
+    let before = BIO_number_read(SSL_get_rbio(ssl))
     Self.forgetEarlierErrors()
     errno = 0
     let result = SSL_read_ex(ssl, buffer.baseAddress, buffer.count, &count)

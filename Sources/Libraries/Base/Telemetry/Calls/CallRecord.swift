@@ -155,7 +155,8 @@ public struct CallRecord: Sendable {
   private mutating func node(of path: Span<UInt8>, below root: Int32, isFolding: Bool) -> (Int32, isLonger: Bool)? {
     var node = root
     guard path.count > 0, path[0] == 0x2F else { return (node, false) }
-    var (start, depth) = (1, 0)
+    var start = 1
+    var depth = 0
     while true {
       var end = start
       while end < path.count, path[end] != 0x2F { end += 1 }
@@ -239,7 +240,8 @@ public struct CallRecord: Sendable {
   }
 
   private mutating func merge(_ node: Int32, into target: Int32) {
-    let (calls, children) = (nodes[Int(node)].calls, nodes[Int(node)].children)
+    let calls = nodes[Int(node)].calls
+    let children = nodes[Int(node)].children
     let isFolded = nodes[Int(node)].isFolded
     nodes[Int(node)] = Node(parent: -1, isValue: false, text: [])
     freeNodes.append(node)

@@ -61,7 +61,11 @@ public struct RecordedCall: Hashable, Sendable, Codable {
     var sums: [RecordedCall: RecordedCall] = [:]
     for call in calls {
       var key = call
-      (key.count, key.refused, key.first, key.last, key.sources) = (0, 0, 0, 0, nil)
+      key.count = 0
+      key.refused = 0
+      key.first = 0
+      key.last = 0
+      key.sources = nil
       sums[key, default: call.emptied].add(call)
     }
     return sums.values.sorted { a, b in
@@ -72,7 +76,8 @@ public struct RecordedCall: Hashable, Sendable, Codable {
 
   private var emptied: RecordedCall {
     var copy = self
-    (copy.count, copy.refused) = (0, 0)
+    copy.count = 0
+    copy.refused = 0
     return copy
   }
 

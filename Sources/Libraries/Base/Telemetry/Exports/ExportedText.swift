@@ -54,7 +54,8 @@ extension Span<UInt8> {
       for index in indices where self[index] >= 0x80 { return false }
       return true
     }
-    var (bits, at) = (word(at: 0), count &- 8)
+    var bits = word(at: 0)
+    var at = count &- 8
     while at > 0 {
       bits |= word(at: at)
       at &-= 8

@@ -30,7 +30,9 @@ public enum OTLPMessage {
   /// - Parameter resource: attributes of what they tell of.
   public static func request(_ items: [UInt8], of resource: [(name: String, value: String)]) -> [UInt8] {
     // From the inside out, so that the items are copied once.
-    var (scope, group, message) = (ProtobufWriter(), ProtobufWriter(), ProtobufWriter())
+    var scope = ProtobufWriter()
+    var group = ProtobufWriter()
+    var message = ProtobufWriter()
     scope.write(1) { $0.write(1, "mesh-node") }
     group.write(1) { described in
       for attribute in resource { write(1, attribute.name, attribute.value, to: &described) }

@@ -16,10 +16,12 @@ public enum OTLPMetrics {
     splitAt bytes: Int = TelemetryLimits.metricsRequestBytes
   ) -> [ExportQueue.Batch] {
     var requests: [ExportQueue.Batch] = []
-    var (items, count) = (ProtobufWriter(), 0)
+    var items = ProtobufWriter()
+    var count = 0
     func endRequest() {
       requests.append(ExportQueue.Batch(OTLPMessage.request(items.bytes, of: resource), count: count))
-      (items, count) = (ProtobufWriter(), 0)
+      items = ProtobufWriter()
+      count = 0
     }
     for family in families {
       var rest = family.series[...]

@@ -136,7 +136,8 @@ struct ExpressionEvaluation<Attributes: CallAttributes> {
   }
 
   private static func test(_ test: ExpressionNode.TextTest, _ text: String, _ part: String) -> Bool {
-    let (whole, bytes) = (Array(text.utf8), Array(part.utf8))
+    let whole = Array(text.utf8)
+    let bytes = Array(part.utf8)
     switch test {
     case .startsWith: return whole.starts(with: bytes)
     case .endsWith: return whole.suffix(bytes.count).elementsEqual(bytes)

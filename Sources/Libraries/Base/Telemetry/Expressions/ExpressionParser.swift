@@ -179,7 +179,9 @@ struct ExpressionParser {
     if scanner.take("(") { return try function(path, pattern) }
     if AttributeNames.groups[path] != nil, let key = scanner.unquotedKey() {
       let slip = "\(path)[\(key.prefix(60))] has no value, in Envoy neither: a name stands in quotes"
-      (slips, unknownAttributes, asksForCall) = (slips + [slip], unknownAttributes + [slip], true)
+      slips.append(slip)
+      unknownAttributes.append(slip)
+      asksForCall = true
       return (try term(.constant(.missing)), .any)
     }
     let names = try selectors(after: path)
@@ -217,7 +219,10 @@ struct ExpressionParser {
       unknownAttributes.append("there is no attribute \(path.prefix(120))\(advice)")
       return (missing, .any)
     }
-    if case .filterValue = found.node { (asksForPast, asksForSide) = (true, true) }
+    if case .filterValue = found.node {
+      asksForPast = true
+      asksForSide = true
+    }
     if case .own = found.node { asksForSide = true }
     if case .command(let command, _) = found.node {
       if command.asksForPast { asksForPast = true }

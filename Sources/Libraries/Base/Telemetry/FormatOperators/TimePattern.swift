@@ -132,7 +132,9 @@ private struct CivilTime {
     let seconds = max(0, Int(known / 1000) + zone.seconds)
     let days = seconds / 86_400
     date = UTCTime.civil(daysSince1970: days)
-    (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
+    hour = seconds / 3600 % 24
+    minute = seconds / 60 % 60
+    second = seconds % 60
     millisecond = Int(known % 1000)
     weekday = (days + 4) % 7
     dayOfYear = days - UTCTime.days(since1970: date.year)

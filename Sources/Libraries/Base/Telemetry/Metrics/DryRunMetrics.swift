@@ -59,7 +59,9 @@ public struct DryRunMetrics: Sendable {
     if let known = filters[filter] { return known }
     guard filters.count < TelemetryLimits.dryRunPoliciesMax || filter.app == "other" else {
       var other = filter
-      (other.metric, other.app, other.namespace) = ("envoy_http_other_rbac", "other", "other")
+      other.metric = "envoy_http_other_rbac"
+      other.app = "other"
+      other.namespace = "other"
       return cell(of: other)
     }
     let cell = newCell()

@@ -42,7 +42,8 @@ struct GzipChecksum {
 
   /// Adds bytes up to their last cut, with two texts at each cut.
   mutating func add(_ bytes: Span<UInt8>, cuts: [Int], _ first: RepeatedText, _ second: RepeatedText) {
-    var (sum, start) = (state, 0)
+    var sum = state
+    var start = 0
     for cut in cuts {
       sum = remainder(of: second, after: remainder(of: first, after: remainder(of: bytes.extracting(start..<cut), after: sum)))
       start = cut
@@ -87,7 +88,8 @@ struct GzipChecksum {
   private func remainder(of bytes: Span<UInt8>, after start: UInt32) -> UInt32 {
     let table = table.span
     precondition(table.count == 8 * 256)
-    var (sum, index) = (start, 0)
+    var sum = start
+    var index = 0
     while index &+ 8 <= bytes.count {
       let word = bytes.word(at: index) ^ UInt64(sum)
       sum = 0
@@ -98,7 +100,8 @@ struct GzipChecksum {
     }
     // The rest in one step, too.
     let rest = bytes.count &- index
-    var (before, result) = (sum, rest < 4 ? sum &>> UInt32(8 &* rest) : 0)
+    var before = sum
+    var result = rest < 4 ? sum &>> UInt32(8 &* rest) : 0
     for place in 0..<rest {
       result ^= table[(rest &- 1 &- place) &<< 8 | Int(UInt8(truncatingIfNeeded: before) ^ bytes[index &+ place])]
       before >>= 8

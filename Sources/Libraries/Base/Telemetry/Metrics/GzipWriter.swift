@@ -22,7 +22,8 @@ struct GzipWriter {
   /// Appends a text, which it leaves empty, and the labels that follow it.
   mutating func write(_ text: inout [UInt8], labels repeated: RepeatedText) {
     if !exchange(&hasBegun, with: true) { out += [0x1F, 0x8B, 8, 0, 0, 0, 0, 0, 0, 0xFF] }
-    let (labels, isRepeated) = (repeated.bytes, repeated === lastLabels)
+    let labels = repeated.bytes
+    let isRepeated = repeated === lastLabels
     let distance = lastLabels.bytes.count + text.count
     let isInReach = distance + labels.count <= DeflateCodes.distanceMax && distance > 0
     let shared = isInReach ? Self.commonSuffix(text.span, lastText.span) : 0
@@ -55,14 +56,17 @@ struct GzipWriter {
     let count = name.bytes.count + labels.bytes.count
     checksum.add(text.span, cuts: cuts, name, labels)
     out.append(atMost: DeflateCodes.bytesMax(for: end + cuts.count * count)) { out in
-      var (lineStart, start, codes) = (0, 0, codes)
+      var lineStart = 0
+      var start = 0
+      var codes = codes
       for cut in cuts {
         // Most lines end with the number of the line before.
         let line = text.span.extracting(start..<cut)
         let shared = Self.commonSuffix(line, text.span.extracting(lineStart..<start))
         codes.write(line.extracting(droppingLast: shared), to: &out)
         codes.copy(shared + count, distance: count + line.count, to: &out)
-        (lineStart, start) = (start, cut)
+        lineStart = start
+        start = cut
       }
       self.codes = codes
     }
@@ -118,7 +122,8 @@ private struct DeflateCodes {
     var index = 0
     while index < bytes.count {
       let end = min(bytes.count, index &+ 6)
-      var (bits, count) = (0, 0)
+      var bits = 0
+      var count = 0
       while index < end {
         let entry = Int(symbols[Int(bytes[index])])
         bits |= (entry >> 4) &<< count
@@ -137,7 +142,8 @@ private struct DeflateCodes {
 
   /// - Parameter count: at least the shortest length of a copy.
   @inline(__always) mutating func copy(_ count: Int, distance: Int, to out: inout ByteCursor) {
-    let (shortest, longest) = (Self.copyLengths.lowerBound, Self.copyLengths.upperBound)
+    let shortest = Self.copyLengths.lowerBound
+    let longest = Self.copyLengths.upperBound
     let back = distance &- 1
     let extra = max(0, Self.log2(back) &- 1)
     let code = Int(distanceCodes[2 &* extra &+ back &>> extra])
@@ -158,13 +164,19 @@ private struct DeflateCodes {
 
   /// Labels that differ in some values from those that begin `distance` before them.
   mutating func write(_ new: Span<UInt8>, like old: Span<UInt8>, distance: Int, to out: inout ByteCursor) {
-    var (here, there) = (0, 0)
+    var here = 0
+    var there = 0
     while here < new.count, there < old.count {
-      let (start, back) = (here, distance + here - there)
+      let start = here
+      let back = distance + here - there
       while here + 8 <= new.count, there + 8 <= old.count, new.word(at: here) == old.word(at: there) {
-        (here, there) = (here + 8, there + 8)
+        here += 8
+        there += 8
       }
-      while here < new.count, there < old.count, new[here] == old[there] { (here, there) = (here + 1, there + 1) }
+      while here < new.count, there < old.count, new[here] == old[there] {
+        here += 1
+        there += 1
+      }
       write(new.extracting(start..<here), distance: back, to: &out)
       let different = here
       while here < new.count, new[here] != Self.quote { here += 1 }

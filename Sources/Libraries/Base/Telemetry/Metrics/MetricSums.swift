@@ -123,13 +123,15 @@ struct MetricSums {
     let labelled = sums.enumerated()
       .map { Labelled(sum: $0.offset, values: StandardLabels.values(flowValues[$0.element.flow], $0.element.outcome)) }
       .sorted { a, b in
-        let (first, second) = (rank[sums[a.sum].flow], rank[sums[b.sum].flow])
+        let first = rank[sums[a.sum].flow]
+        let second = rank[sums[b.sum].flow]
         return first == second ? MetricFamily.precedes(a.values, b.values) : first < second
       }
     func of(_ spoken: RequestProtocol) -> [Labelled] {
       labelled.filter { sums[$0.sum].outcome.requestProtocol == spoken }
     }
-    let (grpc, tcp) = (of(.grpc), of(.tcp))
+    let grpc = of(.grpc)
+    let tcp = of(.tcp)
     let http = labelled.filter { sums[$0.sum].outcome.requestProtocol != .tcp }
     let all =
       Self.http.map { family($0, http, StandardLabels.http) } + Self.grpc.map { family($0, grpc, StandardLabels.http) }

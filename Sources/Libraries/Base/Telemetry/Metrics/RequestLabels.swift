@@ -167,7 +167,9 @@ enum StandardLabels {
   static func values(_ labels: FlowLabels) -> [String] {
     func known(_ value: String) -> String { value.isEmpty ? "unknown" : value }
     func revision(_ value: String) -> String { value.isEmpty ? "latest" : value }
-    let (source, target, service) = (labels.source, labels.destination, labels.service)
+    let source = labels.source
+    let target = labels.destination
+    let service = labels.service
     return [
       labels.reporter.text, known(source.workload), known(source.canonicalService), revision(source.canonicalRevision),
       known(source.namespace), known(source.principal), known(source.app), known(source.version), known(source.cluster),

@@ -51,7 +51,9 @@ struct TextExposition {
       isOpenMetrics && family.kind == .counter && !family.name.hasSuffix("_total") ? family.name + "_total" : family.name
     let bounds = Bounds(family.scale)
     let bucket = repeated(Array("\(family.name)_bucket{".utf8))
-    let (plain, sumName, countName) = (Array(sample.utf8), Array("\(family.name)_sum".utf8), Array("\(family.name)_count".utf8))
+    let plain = Array(sample.utf8)
+    let sumName = Array("\(family.name)_sum".utf8)
+    let countName = Array("\(family.name)_count".utf8)
     for index in first..<family.series.count {
       if index > first, part.count >= limit { return index }
       let series = family.series[index]
@@ -95,14 +97,16 @@ struct TextExposition {
     let repeats = gzip != nil && name.bytes.count + labels.bytes.count <= GzipWriter.lineStartBytesMax
     let showsExemplars = isOpenMetrics && !exemplars.isEmpty
     let skipped = labels.bytes.isEmpty ? 1 : 0
-    var (cumulative, next) = (UInt64(0), 0)
+    var cumulative = UInt64(0)
+    var next = 0
     while next < counts.count {
       if next == 0 || !repeats {
         out.append(name.bytes)
         append(labels: labels)
       }
       // As many lines as follow each other without labels or exemplars between them.
-      let (first, end) = (next, repeats && !showsExemplars ? counts.count : next + 1)
+      let first = next
+      let end = repeats && !showsExemplars ? counts.count : next + 1
       var length = out.count
       out.append(atMost: bounds.text.count + (end - first) * (ByteCursor.decimalBytesMax + 1)) { lines in
         for index in first..<end {
@@ -155,7 +159,8 @@ struct TextExposition {
   }
 
   private mutating func appendLabel(_ name: String, _ value: String, isFirst: Bool) {
-    var (name, value) = (name, value)
+    var name = name
+    var value = value
     // The format has no escape for control characters, and the page is read in terminals, too.
     if value.utf8.contains(where: { $0 < 0x20 || $0 >= 0x7F }) {
       value = value.unicodeScalars.map { $0.steersTerminals && $0 != "\n" ? $0.escaped(asASCII: true) : String($0) }.joined()

@@ -376,7 +376,8 @@ final class RaftDriver: TimerHandler, TurnHandler {
     guard applied <= raft.commitIndex, applied.number >= snapshotIndex.number &+ UInt64(ClusterLimits.entriesBetweenSnapshots)
     else { return }
     snapshotIndex = applied
-    let (state, done) = (state, LoopBound(self, on: loop))
+    let state = state
+    let done = LoopBound(self, on: loop)
     storage.stageSnapshot(at: applied) {
       state.snapshot()
     } completion: { bytes, digest in

@@ -12,12 +12,12 @@ final class RollCallDriver: TimerHandler {
     var healthChanged: (_ isNews: Bool) -> Void
   }
 
-  private(set) var health: ClusterHealth = ClusterHealth()
+  private(set) var health: ClusterHealth = .init()
   private(set) var fault: StorageFault?
   private let loop: EventLoop
   private let raft: RaftDriver
   private let outputs: Outputs
-  private var core: RollCall = RollCall(at: EventLoop.monotonicNow())
+  private var core: RollCall = .init(at: EventLoop.monotonicNow())
   private var slowestFollower: Duration = .zero
   private var timer: TimerToken?
 

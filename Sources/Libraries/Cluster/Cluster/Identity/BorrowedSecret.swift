@@ -13,8 +13,12 @@ public struct BorrowedSecret: Codable, Hashable, Sendable {
   public let values: [String: [UInt8]]
 
   public init(_ key: RecordKey, _ record: ObjectRecord, isWhole: Bool, values: [String: [UInt8]]) {
-    (namespace, name, created, version) = (key.namespace, key.name, record.created.number, record.version.number)
-    (self.isWhole, self.values) = (isWhole, values)
+    namespace = key.namespace
+    name = key.name
+    created = record.created.number
+    version = record.version.number
+    self.isWhole = isWhole
+    self.values = values
   }
 
   public var key: RecordKey { RecordKey(group: "", kind: "Secret", namespace: namespace, name: name) }

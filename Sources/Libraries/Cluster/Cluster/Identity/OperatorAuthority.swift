@@ -58,7 +58,9 @@ public struct OperatorAuthority: Sendable {
       let words = error == .keyMismatch ? "it is not the key of the certificate in \(File.certificate.rawValue)" : "\(error)"
       throw FileError("\(File.key.rawValue): \(words)")
     }
-    (self.roots, self.certificate, intermediates) = (roots, certificate, chain)
+    self.roots = roots
+    self.certificate = certificate
+    intermediates = chain
     let digest = SHA256.hash(certificate.der + roots.flatMap(\.der))
     id = max(1, digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     try tryOut(chain, now)

@@ -24,7 +24,10 @@ public struct WorkloadIdentity: Sendable {
     chain = try StoredChain.load(chainPath, key: key, id: id, validAt: now) ?? []
     for alias in aliases where chain.isEmpty {
       let other: SPIFFEID = try .workload(trustDomain: alias, namespace: namespace, serviceAccount: serviceAccount)
-      if let stored = try StoredChain.load(chainPath, key: key, id: other, validAt: now) { (id, chain) = (other, stored) }
+      if let stored = try StoredChain.load(chainPath, key: key, id: other, validAt: now) {
+        id = other
+        chain = stored
+      }
     }
   }
 
@@ -37,7 +40,8 @@ public struct WorkloadIdentity: Sendable {
   public mutating func renew(_ chain: [Certificate]) throws {
     let issued: SPIFFEID = (try? chain.first?.spiffeID()).flatMap { $0.path == id.path ? $0 : nil } ?? id
     try StoredChain.replace(chainPath, with: chain, key: key, id: issued)
-    (id, self.chain) = (issued, chain)
+    id = issued
+    self.chain = chain
   }
 }
 

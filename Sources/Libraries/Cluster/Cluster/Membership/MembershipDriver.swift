@@ -27,7 +27,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   }
   private var refused = GossipRefusals()
   private var pings = UnansweredPings()
-  private(set) var digests: DigestWatch = DigestWatch()
+  private(set) var digests: DigestWatch = .init()
   private var allowance = WorkerAllowance()
   /// Chooses the pair key of a datagram.
   private var nodeAt: [NodeAddress: NodeName] = [:]

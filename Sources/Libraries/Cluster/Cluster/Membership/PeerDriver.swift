@@ -41,7 +41,8 @@ final class PeerDriver {
   @discardableResult
   func update(_ control: ControlState, hasLeader: Bool) -> Bool {
     guard isStale || hasLeader != hadLeader || stored == nil else { return false }
-    (isStale, hadLeader) = (false, hasLeader)
+    isStale = false
+    hadLeader = hasLeader
     let known = knowledge(control, hasLeader: hasLeader)
     book.update(known)
     store()

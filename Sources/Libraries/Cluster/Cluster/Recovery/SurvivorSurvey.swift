@@ -16,12 +16,12 @@ public final class SurvivorSurvey: Sendable {
   }
 
   private struct Progress {
-    var result: Result = Result()
+    var result: Result = .init()
     var awaited: [NodeName: [UInt8]] = [:]
   }
 
   private let progress: Mutex<Progress> = Mutex(Progress())
-  private let news: DispatchSemaphore = DispatchSemaphore(value: 0)
+  private let news: DispatchSemaphore = .init(value: 0)
 
   public init() {}
 

@@ -65,7 +65,8 @@ struct RowStore {
       guard let signed, let key = try? Row(payload: signed.payload).key, found[key] == nil else { return damaged.append(id) }
       found[key] = Record(id: id, checksum: Self.checksum(of: signed))
     }
-    (records, lastID) = (found, highest)
+    records = found
+    lastID = highest
     for id in damaged { try delete(id) }
     try database.execute("DELETE FROM facts WHERE key = ?", [.text(StoredFact.registryRows)])
     return Set(found.keys)

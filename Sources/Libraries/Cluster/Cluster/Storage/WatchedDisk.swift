@@ -6,7 +6,7 @@ import Primitives
 final class WatchedDisk {
   typealias Completion = ((any Error)?) -> Void
 
-  private(set) var watch: DiskWatch = DiskWatch()
+  private(set) var watch: DiskWatch = .init()
   private let loop: EventLoop
   private let storage: NodeStorage
   /// In the order in which the storage thread works.

@@ -23,7 +23,8 @@ final class WatermarkFile {
     guard descriptor >= 0 else { throw .cannotOpen(file: file, detail: String(cString: strerror(errno))) }
     for slot in 0..<Self.slots {
       guard let (number, mark) = read(slot), latest == nil || number > sequence else { continue }
-      (sequence, latest) = (number, mark)
+      sequence = number
+      latest = mark
     }
   }
 

@@ -57,7 +57,10 @@ public struct Observer: Sendable, Equatable {
   /// The furthest that a voter has said, and who did.
   private var target: (head: CatchUpMessage.Head, voter: NodeName)? {
     get { targetHead.flatMap { head in targetVoter.map { (head, $0) } } }
-    set { (targetHead, targetVoter) = (newValue?.head, newValue?.voter) }
+    set {
+      targetHead = newValue?.head
+      targetVoter = newValue?.voter
+    }
   }
   private var targetHead: CatchUpMessage.Head?
   private var targetVoter: NodeName?

@@ -46,9 +46,13 @@ public struct ObjectTable: Sendable, Equatable, Sequence {
     }
     // Indices and integers are sorted: comparing and moving the strings themselves is mostly reference counting.
     let order = found.indices.sorted { a, b in
-      var (left, right) = (starts[a], starts[b])
+      var left = starts[a]
+      var right = starts[b]
       // No sort key is the beginning of another.
-      while left + 1 < starts[a + 1], words[left] == words[right] { (left, right) = (left + 1, right + 1) }
+      while left + 1 < starts[a + 1], words[left] == words[right] {
+        left += 1
+        right += 1
+      }
       return words[left] < words[right]
     }
     return order.map { found[$0] }

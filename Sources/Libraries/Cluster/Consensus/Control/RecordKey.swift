@@ -55,13 +55,15 @@ public struct RecordKey: Hashable, Comparable, Sendable, CustomStringConvertible
   /// Appends words that are ordered as keys are. Each byte counts one more, which UTF-8 has room for, so that zero can end a field.
   func appendSortKey(to words: inout [UInt64]) {
     for field in fields {
-      var (word, shift) = (UInt64(0), 56)
+      var word = UInt64(0)
+      var shift = 56
       for byte in field.utf8 {
         word |= (UInt64(byte) + 1) << shift
         shift -= 8
         guard shift < 0 else { continue }
         words.append(word)
-        (word, shift) = (0, 56)
+        word = 0
+        shift = 56
       }
       words.append(word)
     }
@@ -69,9 +71,11 @@ public struct RecordKey: Hashable, Comparable, Sendable, CustomStringConvertible
 
   /// By bytes, as every node orders them.
   private static func compare(_ a: String, _ b: String) -> Int {
-    var (own, its) = (a.utf8.makeIterator(), b.utf8.makeIterator())
+    var own = a.utf8.makeIterator()
+    var its = b.utf8.makeIterator()
     while true {
-      let (x, y) = (own.next(), its.next())
+      let x = own.next()
+      let y = its.next()
       guard let x else { return y == nil ? 0 : -1 }
       guard let y else { return 1 }
       if x != y { return x < y ? -1 : 1 }

@@ -283,9 +283,11 @@ public struct RoleAssignment: Sendable, Equatable {
       Role.allCases.count { $0 != role && roles[$0].holder == name } + planned.count { $0 == name }
     }
     return eligible(for: role).min { a, b in
-      let (lapsedA, lapsedB) = (leadership.penalties[a.name] != nil, leadership.penalties[b.name] != nil)
+      let lapsedA = leadership.penalties[a.name] != nil
+      let lapsedB = leadership.penalties[b.name] != nil
       if lapsedA != lapsedB { return lapsedB }
-      let (loadA, loadB) = (burden(a.name), burden(b.name))
+      let loadA = burden(a.name)
+      let loadB = burden(b.name)
       return loadA == loadB ? a.name < b.name : loadA < loadB
     }?.name
   }

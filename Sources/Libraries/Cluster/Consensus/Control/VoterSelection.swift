@@ -106,9 +106,11 @@ public struct VoterSelection: Hashable, Sendable {
     func crowd(_ zone: String) -> Int { good.count { zones[$0] == zone } }
     return candidates.filter { $0.isAlive && !$0.isGoing && !configuration.isVoter($0.name) }
       .sorted { a, b in
-        let (x, y) = (crowd(a.zone), crowd(b.zone))
+        let x = crowd(a.zone)
+        let y = crowd(b.zone)
         if x != y { return x < y }
-        let (p, q) = (configuration.learners.contains(a.name), configuration.learners.contains(b.name))
+        let p = configuration.learners.contains(a.name)
+        let q = configuration.learners.contains(b.name)
         return p == q ? a.name < b.name : p
       }.map(\.name)
   }

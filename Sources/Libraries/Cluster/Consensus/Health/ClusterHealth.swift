@@ -68,7 +68,7 @@ public struct ClusterHealth: Hashable, Sendable {
 
   public var outage: Outage?
   /// Without a leader it has only the refusals that this node has seen.
-  public var roll: Roll = Roll()
+  public var roll: Roll = .init()
 
   public init() {}
 }

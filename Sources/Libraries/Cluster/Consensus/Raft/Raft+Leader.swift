@@ -139,7 +139,8 @@ extension Raft {
     guard case .leader(var leader) = state, leader.transfer == nil else { return }
     let candidates = otherVoters.filter { leader.progress[$0]?.isActive == true }
     let best = candidates.max { a, b in
-      let (x, y) = (leader.progress[a]?.match ?? .zero, leader.progress[b]?.match ?? .zero)
+      let x = leader.progress[a]?.match ?? .zero
+      let y = leader.progress[b]?.match ?? .zero
       return x == y ? b < a : x < y
     }
     guard let chosen = target ?? best, otherVoters.contains(chosen) else { return }

@@ -27,8 +27,14 @@ public struct KubeconfigRecord: Hashable, Sendable {
     id: String, user: String, role: String, readsSecrets: Bool, namespaces: [DNSLabel], node: NodeName, createdAt: UInt64,
     expiresAt: UInt64?
   ) {
-    (self.id, self.user, self.role, self.readsSecrets) = (id, user, role, readsSecrets)
-    (self.namespaces, self.node, self.createdAt, self.expiresAt) = (namespaces, node, createdAt, expiresAt)
+    self.id = id
+    self.user = user
+    self.role = role
+    self.readsSecrets = readsSecrets
+    self.namespaces = namespaces
+    self.node = node
+    self.createdAt = createdAt
+    self.expiresAt = expiresAt
   }
 
   public func hasExpired(at now: UInt64) -> Bool { expiresAt.map { $0 <= now } ?? false }
@@ -69,7 +75,8 @@ extension Rights {
     if kept.count >= KubeconfigRecord.recordsMax { kept.removeAll(where: \.isRevoked) }
     let confined = confining ? teams.union(record.namespaces) : teams
     guard kept.count < KubeconfigRecord.recordsMax, confined.count <= KubeconfigRecord.teamsMax else { return false }
-    (kubeconfigs, teams) = (kept + [record], confined)
+    kubeconfigs = kept + [record]
+    teams = confined
     return true
   }
 

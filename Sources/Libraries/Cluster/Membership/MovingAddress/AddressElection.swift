@@ -81,7 +81,7 @@ public struct AddressElection: Sendable {
   private let local: NodeName
   /// False in a cloud, whose network ignores ARP.
   private let asksLink: Bool
-  private var situation: Situation = Situation(fitness: .unable(""), peers: [], hardware: [])
+  private var situation: Situation = .init(fitness: .unable(""), peers: [], hardware: [])
   private var tenure: Tenure?
   private var probing: Probing?
   private var highestClaim: UInt64 = 0
@@ -159,7 +159,10 @@ public struct AddressElection: Sendable {
   // MARK: Inputs
 
   public mutating func update(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
-    if now - steppedAt > ElectionLimits.stall { (probing, predecessor) = (nil, nil) }
+    if now - steppedAt > ElectionLimits.stall {
+      probing = nil
+      predecessor = nil
+    }
     steppedAt = now
     if !situation.hardware.isEmpty, situation.hardware != self.situation.hardware {
       giveUp(because: "its interface has changed", into: &effects)
@@ -183,7 +186,11 @@ public struct AddressElection: Sendable {
       guard let asked = probing, kind == .claim || hardware.lexicographicallyPrecedes(situation.hardware) else { return }
       probing?.unanswered = 0
       guard kind == .claim else { return }
-      if isStranded { return (probing, quietUntil) = (nil, now + ElectionLimits.strandedPause) }
+      if isStranded {
+        probing = nil
+        quietUntil = now + ElectionLimits.strandedPause
+        return
+      }
       probing?.answeredBy = hardware
       if now - asked.since >= ElectionLimits.conflictTimeout { probing?.nextAt = now + ElectionLimits.renewal }
       return
@@ -214,7 +221,8 @@ public struct AddressElection: Sendable {
   /// From here on the address is only kept, with a longer life, for the process that follows.
   public mutating func beginReload(at now: Instant, into effects: inout [Effect]) {
     update(situation, at: now, into: &effects)
-    (isReloading, probing) = (true, nil)
+    isReloading = true
+    probing = nil
     guard holds else { return }
     tenure?.renewedAt = now
     effects.append(.add(life: ElectionLimits.lifeInReload))
@@ -250,9 +258,13 @@ public struct AddressElection: Sendable {
     var mayStay = true
     switch situation.fitness {
     case .ready: return
-    case .reserve(let why), .stranded(let why): (reason, heirs) = (why, heirs.filter { $0.stance.phase == .ready })
+    case .reserve(let why), .stranded(let why):
+      reason = why
+      heirs = heirs.filter { $0.stance.phase == .ready }
     case .leaving: reason = "the node stops"
-    case .unable(let why): (reason, mayStay) = (why, false)
+    case .unable(let why):
+      reason = why
+      mayStay = false
     }
     if heirs.isEmpty, mayStay { return }
     heir = first(of: heirs.map { ($0.name, $0.stance.phase == .ready) })
@@ -305,7 +317,8 @@ public struct AddressElection: Sendable {
       effects.append(.remove)
     }
     if let holder {
-      (predecessor, heir) = ((holder.name, now), nil)
+      predecessor = (holder.name, now)
+      heir = nil
       guard asksLink, holder.state == .suspect else {
         probing = nil
         return
@@ -359,7 +372,9 @@ public struct AddressElection: Sendable {
 
   private mutating func take(because reason: String, at now: Instant, into effects: inout [Effect]) {
     let claim = nextClaim()
-    (probing, predecessor, heir) = (nil, nil, nil)
+    probing = nil
+    predecessor = nil
+    heir = nil
     tenure = Tenure(claim: claim, renewedAt: now)
     effects += [.add(life: ElectionLimits.life), .acquired(claim: claim, because: reason)]
     if asksLink { announce(at: now, into: &effects) }

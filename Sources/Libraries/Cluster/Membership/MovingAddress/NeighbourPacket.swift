@@ -70,7 +70,8 @@ public struct NeighbourPacket: Hashable, Sendable {
     if kind == .claim { message += [2, 1] + hardware }
     let ends: [UInt8] = source + group
     let sum = Self.checksum(ends: ends[...], message[...])
-    (message[2], message[3]) = (UInt8(sum >> 8), UInt8(sum & 0xFF))
+    message[2] = UInt8(sum >> 8)
+    message[3] = UInt8(sum & 0xFF)
     let header: [UInt8] = [0x60, 0, 0, 0, 0, UInt8(message.count), Self.icmp, 255]
     return header + ends + message
   }

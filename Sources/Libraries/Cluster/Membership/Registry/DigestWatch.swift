@@ -12,7 +12,10 @@ public struct DigestWatch: Hashable, Sendable {
 
   public init() {}
 
-  public mutating func changed(to digest: UInt64, at now: Instant) { (own, changedAt) = (digest, now) }
+  public mutating func changed(to digest: UInt64, at now: Instant) {
+    own = digest
+    changedAt = now
+  }
 
   public mutating func heard(_ digest: UInt64, from node: NodeName, at now: Instant) {
     guard digest != own else { return forget(node) }

@@ -35,7 +35,7 @@ public enum ProgressMessage: Hashable, Sendable {
   private static let format: UInt8 = 1
 
   public func encoded() -> [UInt8] {
-    var writer: ByteWriter = ByteWriter(reserving: 48)
+    var writer = ByteWriter(reserving: 48)
     writer.uint8(Self.format)
     switch self {
     case .report(let progress):
@@ -58,7 +58,7 @@ public enum ProgressMessage: Hashable, Sendable {
 
   /// What a newer version appends is ignored.
   public init(decoding bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     guard try reader.uint8() == Self.format else { throw .malformed }
     switch try reader.uint8() {
     case 1: self = .report(try NodeProgress(from: &reader))

@@ -111,7 +111,7 @@ extension Registry {
   private func checkOwn(_ candidates: ArraySlice<Candidate>, verify: Verify, into result: inout MergeResult) {
     var chains = owners[owner].map { [$0.certificates] } ?? []
     for case .node(let node) in candidates.map(\.row.content) { chains.append(node.certificates) }
-    let current: RowVersion = RowVersion(incarnation: incarnation, sequence: sequence)
+    let current = RowVersion(incarnation: incarnation, sequence: sequence)
     let ahead: Candidate? = candidates.last { candidate in
       candidate.row.version > current && chains.contains { verify(candidate.signed, owner, $0) }
     }

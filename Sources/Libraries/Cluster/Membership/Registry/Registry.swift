@@ -5,7 +5,10 @@ public struct RowChange: Hashable, Sendable {
   public let old: Row?
   public let new: Row?
 
-  public init(old: Row?, new: Row?) { (self.old, self.new) = (old, new) }
+  public init(old: Row?, new: Row?) {
+    self.old = old
+    self.new = new
+  }
 }
 
 /// Why a row was not taken.
@@ -102,7 +105,7 @@ public struct Registry: Hashable, Sendable {
   /// `SWIM.gracePeriod`: comparisons and pulls slow down with it.
   public var gracePeriod: Duration = .zero
   var recent = RecentChanges()
-  var unforwarded: Unforwarded = Unforwarded()
+  var unforwarded: Unforwarded = .init()
   /// Until then no row waits because of `gracePeriod`.
   var hurriesUntil: Instant = .zero
 

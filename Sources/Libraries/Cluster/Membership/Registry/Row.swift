@@ -31,11 +31,11 @@ public struct RowKind: RawRepresentable, Hashable, Comparable, Sendable {
   /// The owner's stances on moving addresses. At most one row.
   public static let addresses = RowKind(rawValue: 3)
   /// What a border knows of other sites. The registry carries these rows as `opaque`.
-  public static let border: RowKind = RowKind(rawValue: 4)
+  public static let border: RowKind = .init(rawValue: 4)
   /// A further address that the owner's host has now, as the row's name. Carried as `opaque`.
-  public static let floatingAddress: RowKind = RowKind(rawValue: 5)
+  public static let floatingAddress: RowKind = .init(rawValue: 5)
   /// The owner's host is in maintenance. At most one row, carried as `opaque`.
-  public static let maintenance: RowKind = RowKind(rawValue: 6)
+  public static let maintenance: RowKind = .init(rawValue: 6)
 
   public static func < (a: RowKind, b: RowKind) -> Bool { a.rawValue < b.rawValue }
 }
@@ -112,7 +112,7 @@ public struct NodeRow: Hashable, Sendable {
   public var commandVersion: UInt16 = 1
   /// Tells which join secret the node has; empty while it has none.
   public var secretCheck: [UInt8] = []
-  public var authorities: AuthorityUse = AuthorityUse()
+  public var authorities: AuthorityUse = .init()
   /// Members that were asked to connect to the node's mesh port, and could not.
   public var unreachableFrom: [NodeName] = []
   /// Entries of 0.3.0 do not have it.

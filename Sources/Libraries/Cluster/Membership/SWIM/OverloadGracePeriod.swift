@@ -17,8 +17,8 @@ struct OverloadGracePeriod: Hashable, Sendable {
   /// A refutation that follows a late timer within this time counts as together with it.
   private static let together: Duration = .seconds(5)
 
-  private var sum: Level = Level(wear: 5)
-  private var severe: Level = Level(wear: 2)
+  private var sum: Level = .init(wear: 5)
+  private var severe: Level = .init(wear: 2)
   private var lateUntil: Instant = .zero
 
   private struct Level: Hashable, Sendable {

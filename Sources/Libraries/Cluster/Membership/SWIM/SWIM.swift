@@ -107,7 +107,7 @@ public struct SWIM: Hashable, Sendable {
   var leaveDeadline: Instant?
   var strangerHintAllowedAt: Instant = .zero
   var refutationAllowedAt: Instant = .zero
-  var gracePeriod: OverloadGracePeriod = OverloadGracePeriod()
+  var gracePeriod: OverloadGracePeriod = .init()
   /// Of the members that may still be catching up.
   var arrivals: [NodeName: Instant] = [:]
   var lastDatagramAt: Instant = .zero

@@ -43,7 +43,8 @@ extension SnapshotCompiler {
 
   /// Who may call whom after a change, in which dry-run policies decide nothing.
   public func accessPreview(with new: [StoredObject], without gone: [ObjectKey]) -> AccessPreview {
-    var (objects, access) = (objects, access)
+    var objects = objects
+    var access = access
     let seen = new.filter { discovery.namespaces.contains($0.key) }
     for object in seen { _ = objects.put(object) }
     for key in gone { _ = objects.remove(key) }

@@ -18,11 +18,13 @@ extension GatewayAPI {
         guard item.hostnames.contains(where: { $0.hasPrefix("*") }) else { continue }
         own[item.listener]?.wildcardBytes += topology.routes[item.route].rules.reduce(0) { $0 + $1.compiledBytes }
       }
-      var (room, excess) = (room, Set<Int>())
+      var room = room
+      var excess = Set<Int>()
       var older: [String?: Share] = [:]
       for listener in listeners {
         let hostname = topology.listeners[listener].spec.hostname
-        let (new, old) = (own[listener] ?? Share(), older[hostname] ?? Share())
+        let new = own[listener] ?? Share()
+        let old = older[hostname] ?? Share()
         let bytes = saturatingProduct(new.hosts, old.wildcardBytes) + saturatingProduct(old.hosts, new.wildcardBytes)
         guard bytes <= room else {
           excess.insert(listener)

@@ -17,13 +17,17 @@ struct LoginCompiler: Sendable {
 
   mutating func update(_ objects: inout ConfigStore, _ settings: MeshSettings) {
     guard isStale else { return }
-    (attachments, findings, secretParameters, headers) = (nil, [], [], [])
+    attachments = nil
+    findings = []
+    secretParameters = []
+    headers = []
     isStale = false
     guard objects.kinds.contains(.securityPolicy) || stored.contains(where: { $0.key.kind == .securityPolicy }) else { return }
     let all: [VersionedObject] =
       objects.oldestFirst(LoginAttachments.kinds) + [objects[MeshConfiguration.key]].compactMap(\.self)
-    let attachments: LoginAttachments = LoginAttachments(all.map(\.stored), teams: settings.teams)
-    (self.attachments, findings) = (attachments, attachments.findings)
+    let attachments = LoginAttachments(all.map(\.stored), teams: settings.teams)
+    self.attachments = attachments
+    findings = attachments.findings
     // Without the Secrets, which name no header and may be what the node has died of.
     let whole = LoginAttachments(stored.filter { $0.key.kind != .secret }, teams: settings.teams)
     secretParameters = (attachments.logins + whole.logins).flatMap { login in
@@ -55,19 +59,21 @@ struct LoginCompiler: Sendable {
       let listener: GatewayListener = listeners[index]
       let kind: ObjectKind = listener.classes.isEmpty ? .gateway : .kubernetesGateway
       let gateways = listener.keys
-      var logins: GatewayLogins = GatewayLogins()
+      var logins = GatewayLogins()
       let workload: WorkloadRecord = record(listener)
       let place = LoginListener(gateways: gateways, namespace: workload.namespace, settings: settings)
       logins.used = place.logins(of: attachments)
       if logins.used.isEmpty, !hasFields { continue }
-      (logins.all, logins.targets, logins.isolatesHosts) = (attachments.logins, attachments.targets, kind == .kubernetesGateway)
+      logins.all = attachments.logins
+      logins.targets = attachments.targets
+      logins.isolatesHosts = kind == .kubernetesGateway
       logins.teams = settings.teams
       logins.guests = Set(logins.used.filter { place.isGuest(attachments.logins[$0]) })
       var reserved: [String: GatewayLogins.ReservedHeader] = [:]
       for source in headers { source.reserve(in: &reserved, at: place) }
       logins.reservedHeaders = reserved.sorted { $0.key < $1.key }.map(\.value)
       if let topology, kind == .kubernetesGateway, !logins.used.isEmpty {
-        let site: GatewaySite = GatewaySite(
+        let site = GatewaySite(
           workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
         logins.sites = attachments.sites(of: gateways, at: listener, of: site, topology)
       } else if !logins.used.isEmpty {
@@ -90,7 +96,8 @@ struct LoginCompiler: Sendable {
 extension LoginAttachments {
   /// Gateways that serve the same routes for the same host and port, and admit different users.
   fileprivate func conflicts(among sites: [GatewayLogins.Site], at port: UInt16) -> [Finding] {
-    var (first, found): ([String: GatewayLogins.Site], [Finding]) = ([:], [])
+    var first: [String: GatewayLogins.Site] = [:]
+    var found: [Finding] = []
     for site in sites {
       guard let index = site.login, !logins[index].isOpen else { continue }
       guard let other = first[site.host], let rival = other.login else {

@@ -110,7 +110,8 @@ extension ClientScope {
   /// - Parameter name: Istio's name of the cluster.
   func clusterSettings(for name: @autoclosure () -> String, isInbound: Bool = false) -> [ClusterSetting] {
     if clusterPatches.isEmpty { return [] }
-    let (name, context): (String, PatchMatch.Context) = (name(), isInbound ? .inbound : isGateway ? .gateway : .outbound)
+    let name = name()
+    let context: PatchMatch.Context = isInbound ? .inbound : isGateway ? .gateway : .outbound
     let settings = clusterPatches.filter { $0.match.holds(forCluster: name, in: context) }.flatMap(\.settings)
     return isInbound ? settings.filter(\.bearsOnApplications) : settings
   }

@@ -17,7 +17,8 @@ struct PatchCompiler {
     index = PatchIndex(objects, selection: selection)
     for stored in objects {
       guard case .configMap(let map) = stored.object.spec else { continue }
-      let (namespace, isOfTeam) = (stored.key.namespace, selection.teams.contains(stored.key.namespace))
+      let namespace = stored.key.namespace
+      let isOfTeam = selection.teams.contains(stored.key.namespace)
       for domain in RateLimitConfiguration.domains(in: map) {
         if !isOfTeam, domains[domain.name] == nil { domains[domain.name] = domain }
         if isOfTeam || namespace == selection.rootNamespace, ownDomains[namespace]?[domain.name] == nil {
@@ -144,7 +145,9 @@ struct WorkloadReach {
     of record: WorkloadRecord, _ listeners: [GatewayListener], _ objects: ConfigStore, _ catalog: ServiceCatalog,
     _ selection: PolicySelection
   ) {
-    (self.record, self.listeners, self.selection) = (record, listeners, selection)
+    self.record = record
+    self.listeners = listeners
+    self.selection = selection
     services = catalog.services(of: record).map {
       ($0, TargetedServices.names(of: catalog.entries[$0], withWaypointIn: objects))
     }

@@ -55,7 +55,8 @@ struct RouteInserter {
         var patched = host
         if listener.owners.indices.contains(index) {
           let result = Self.insert(due, into: host, at: site, owners: listener.owners[index], among: gateways)
-          (patched.content, listener.owners[index]) = (Lazy(HostRoutes(result.routes)), result.owners)
+          patched.content = Lazy(HostRoutes(result.routes))
+          listener.owners[index] = result.owners
         } else {
           patched.content = Lazy { [site] in HostRoutes(Self.insert(due, into: host, at: site, owners: nil, among: []).routes) }
         }
@@ -69,7 +70,8 @@ struct RouteInserter {
   private static func insert(
     _ due: [Insertion], into host: VirtualHost, at site: PatchSite, owners: [Int]?, among gateways: [String]
   ) -> (routes: [Route], owners: [Int]) {
-    var (routes, owners) = (host.routes, owners)
+    var routes = host.routes
+    var owners = owners
     for insertion in due {
       let owner = owners?.first { insertion.scope.gateways?.contains(gateways[$0]) ?? true }
       guard owners == nil || owner != nil, let position = insertion.position(among: routes, of: host, at: site) else {

@@ -14,7 +14,10 @@ public struct ServiceRelease: Sendable {
   public init(
     primary: [String: String], candidate: [String: String], split: ReleaseSplit? = nil, former: [String: String] = [:]
   ) {
-    (self.primary, self.candidate, self.split, self.former) = (primary, candidate, split, former)
+    self.primary = primary
+    self.candidate = candidate
+    self.split = split
+    self.former = former
   }
 
   /// A workload that both selectors select belongs to the one with more labels.

@@ -50,7 +50,7 @@ struct SharedServices {
     if isEmpty { return }
     let labels: [Substring] = host.split(separator: ".", maxSplits: 2)
     guard labels.count == 3, labels[2] == "svc.\(domain)" else { return }
-    let name: Name = Name(namespace: String(labels[1]), name: String(labels[0]))
+    let name = Name(namespace: String(labels[1]), name: String(labels[0]))
     if exported.contains(name) || imported[name] != nil { stale.insert(name) }
   }
 
@@ -63,7 +63,8 @@ struct SharedServices {
     if stale.isEmpty { return updates }
     var all: [ServiceID: Entry?] = Dictionary(uniqueKeysWithValues: updates.map { ($0.id, $0.entry) })
     for name in stale {
-      let (own, shared): (ServiceID, ServiceID) = (name.id(in: settings.domain), name.id(in: ExportedService.domain))
+      let own = name.id(in: settings.domain)
+      let shared = name.id(in: ExportedService.domain)
       let found: Entry? = all[own] ?? catalog.index(of: own).map { catalog.entries[$0] }
       let local: Entry? = found?.isExportable == true ? found : nil
       let sites: [ImportedService] = imported[name] ?? []
@@ -104,14 +105,14 @@ struct SharedServices {
     only site: DNSLabel? = nil, seenAs visible: Entry? = nil
   ) -> Entry {
     var ports: [Service.Port] = local?.service.declaredPorts ?? []
-    let span: Span = Span(localPorts: ports.count, isOfGuests: isOfGuests, onlySite: site, ownSite: ownSite)
+    let span = Span(localPorts: ports.count, isOfGuests: isOfGuests, onlySite: site, ownSite: ownSite)
     for site in sites where isOfGuests || site.site.relation != .guest {
       for port in site.service.ports where !ports.contains(where: { $0.number == port.number }) { ports.append(port) }
     }
-    var service: Service = Service(
+    var service = Service(
       host: id.host, name: name.name, namespace: name.namespace, origin: .serviceImport, ports: ports)
     service.isDualStack = local?.service.isDualStack ?? false
-    let entry: Entry = Entry(
+    let entry = Entry(
       service: service, targets: (local?.targets ?? []) + ports.dropFirst(span.localPorts).map { _ in nil },
       source: local?.source ?? .workloads(selector: [:]),
       exportTo: (local ?? visible)?.exportTo

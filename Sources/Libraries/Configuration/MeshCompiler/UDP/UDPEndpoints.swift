@@ -12,7 +12,10 @@ extension ServiceCatalog.Entry {
     var targets = service.udpPorts.map { port -> IntOrString? in
       port.targetName.map { .string($0) } ?? port.target.map { .int(Int($0)) }
     }
-    if service.origin == .kubernetesService { (own.ports, targets) = (own.ports + service.ports, targets + self.targets) }
+    if service.origin == .kubernetesService {
+      own.ports += service.ports
+      targets += self.targets
+    }
     return ServiceCatalog.Entry(self, service: own, targets: targets, parts: parts.map(\.overUDP))
   }
 }
@@ -31,7 +34,10 @@ extension Service.UDPPort {
 extension Cluster {
   /// Leaves out what only connections have: TLS, PROXY headers and their limits, and the endpoints that no datagram can reach.
   mutating func keepToUDP(pool: ConnectionPoolPolicy) {
-    (isUDP, tls, proxyProtocol, connectionPool) = (true, .automatic, nil, pool)
+    isUDP = true
+    tls = .automatic
+    proxyProtocol = nil
+    connectionPool = pool
     if discovery == .originalDestination { discovery = .listed }
     endpoints = endpoints.compactMap(\.overUDP).sorted { $0.key < $1.key }
   }

@@ -65,7 +65,7 @@ enum AuthorizationAnalysis {
 
   /// Their labels.
   static func policiesWithoutWorkload(_ input: AnalysisInput) -> Set<String> {
-    var report: AnalysisReport = AnalysisReport()
+    var report = AnalysisReport()
     policies(input, &report)
     return Set(report.findings.filter { $0.code == FindingCode.noMatchingWorkloads.rawValue }.map(\.object))
   }
@@ -103,7 +103,8 @@ enum AuthorizationAnalysis {
 
   /// With `*` at the beginning or end of the pattern, or alone.
   private static func matches(_ namespace: String, _ pattern: String) -> Bool {
-    let (name, pattern) = (namespace.lowercased(), pattern.lowercased())
+    let name = namespace.lowercased()
+    let pattern = pattern.lowercased()
     if pattern.hasPrefix("*") { return name.hasSuffix(pattern.dropFirst()) }
     return pattern.hasSuffix("*") ? name.hasPrefix(pattern.dropLast()) : name == pattern
   }

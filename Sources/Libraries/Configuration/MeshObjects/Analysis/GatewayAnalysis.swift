@@ -30,7 +30,8 @@ enum GatewayAnalysis {
   private static func selector(_ gateway: AnalyzedResource) -> [String: String] { gateway.spec["selector"].textMap }
 
   private static func pods(of gateway: AnalyzedResource, _ input: AnalysisInput) -> [AnalyzedResource] {
-    let (scope, selector) = (GatewayScope(input), selector(gateway))
+    let scope = GatewayScope(input)
+    let selector = selector(gateway)
     return input.pods.filter {
       scope.admits($0.namespace, forGatewayIn: gateway.namespace) && Labels.match(selector, $0.labels)
     }

@@ -45,11 +45,13 @@ enum GuardAnalysis {
   }
 
   static func settings(of input: AnalysisInput) -> ReferenceRules.Settings {
-    var settings: ReferenceRules.Settings = ReferenceRules.Settings(domain: input.domain, rootNamespace: input.rootNamespace)
+    var settings = ReferenceRules.Settings(domain: input.domain, rootNamespace: input.rootNamespace)
     settings.isolatesTenants = input.isolatesTenants
     var workloads: Set<ReferenceRules.Settings.Workload> = Set(input.guardFacts?.workloads ?? [])
     if let facts = input.guardFacts {
-      (settings.gateways, settings.registeredHosts, settings.teams) = (facts.gateways, facts.hosts, facts.teams)
+      settings.gateways = facts.gateways
+      settings.registeredHosts = facts.hosts
+      settings.teams = facts.teams
     }
     for pod in input.pods where input.guardFacts == nil || !pod.source.isEmpty {
       var workload: ReferenceRules.Settings.Workload = .init(namespace: pod.namespace, labels: pod.labels)
@@ -67,7 +69,7 @@ enum GuardAnalysis {
 
   @Sendable private static func spellings(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let written: String = input.meshConfig["pathNormalization"]["normalization"].text ?? ""
-    let mode: PathNormalizationMode = PathNormalizationMode(rawValue: written) ?? .byDefault
+    let mode = PathNormalizationMode(rawValue: written) ?? .byDefault
     for resource in input.all("AuthorizationPolicy") {
       guard let evasion = resource.object.flatMap({ PathEvasion($0, under: mode) }) else { continue }
       report.add(.evadablePath, resource, at: evasion.path, "\(evasion.reason); \(evasion.remedy)")

@@ -108,7 +108,8 @@ private struct KnownParts {
   }
 
   func problems(of written: PatchAnalysis.Written) -> [String] {
-    let (patch, resolved) = (written.patch, definitions.effects(of: written.placed))
+    let patch = written.patch
+    let resolved = definitions.effects(of: written.placed)
     guard !patch.effects.isEmpty else { return [] }
     var found = patch.effects.all.compactMap { $0 as? FilterOverride }.compactMap(problem)
     let name = "'\(patch.name.prefix(120))'"

@@ -57,7 +57,8 @@ enum WebhookAnalysis {
     }
     for hook in hooks where hook.tree["clientConfig"]["service"].exists {
       let service = hook.tree["clientConfig"]["service"]
-      let (name, namespace) = (service["name"].text ?? "", service["namespace"].text ?? "")
+      let name = service["name"].text ?? ""
+      let namespace = service["namespace"].text ?? ""
       if input.find("Service", name, from: namespace) == nil {
         report.add(.invalidWebhook, hook.configuration, "there is no Service \(namespace)/\(name) behind \(hook.name)")
       }

@@ -69,7 +69,9 @@ extension StoredObject {
     let spec: MeshObject.Spec
     switch object.spec {
     case .authorizationPolicy(var policy) where policy.action != .audit:
-      (policy.action, policy.provider, policy.rules) = (.deny, nil, [AuthorizationPolicy.Rule(from: [], to: [], when: [])])
+      policy.action = .deny
+      policy.provider = nil
+      policy.rules = [AuthorizationPolicy.Rule(from: [], to: [], when: [])]
       spec = .authorizationPolicy(policy)
     case .destinationRule(var rule):
       rule.subsets = []
@@ -80,7 +82,8 @@ extension StoredObject {
       spec = .destinationRule(rule)
     case .sidecar(var sidecar):
       for index in sidecar.egress.indices {
-        (sidecar.egress[index].bind, sidecar.egress[index].captureMode) = (nil, .byDefault)
+        sidecar.egress[index].bind = nil
+        sidecar.egress[index].captureMode = .byDefault
       }
       spec = .sidecar(sidecar)
     case .backendTLSPolicy(var policy):

@@ -159,7 +159,9 @@ package struct CompileBudget: Sendable {
         sizes[key, default: 0] += saturatingProduct(counts.count(for: term), term.amount.value(unit: unit))
       }
     }
-    (products, own, leftOut) = (ProductTable(), 0, [:])
+    products = ProductTable()
+    own = 0
+    leftOut = [:]
     for key in ascending() where !admit(key) { leftOut[key] = sizes[key] }
   }
 }

@@ -110,7 +110,8 @@ extension Footprint.Draft {
       default:
         let scope = Self.scope(parent.kind, namespace, parent.name)
         // The hosts of routes without a section stand on every listener.
-        let (section, everySection) = (parent.sectionName.map { "\(scope)/\($0)" }, "\(scope)/*")
+        let section = parent.sectionName.map { "\(scope)/\($0)" }
+        let everySection = "\(scope)/*"
         addHosts(hosts, at: [scope, section ?? everySection])
         if let section {
           addRoutes(for: hosts, at: [section], routes, underWildcards: routes, at: [section, everySection])

@@ -89,7 +89,10 @@ public enum CertManager {
     public let host: String
     public let port: UInt16
 
-    public init(host: String, port: UInt16 = 53) { (self.host, self.port) = (host, port) }
+    public init(host: String, port: UInt16 = 53) {
+      self.host = host
+      self.port = port
+    }
     public var description: String { AddressForm.hostPort(host, port) }
   }
 
@@ -102,7 +105,7 @@ public enum CertManager {
     public var privateKey: KeyOptions
     public var renewBefore: Duration?
     public var renewBeforePercentage: Int?
-    public var secretTemplate: SecretTemplate = SecretTemplate()
+    public var secretTemplate: SecretTemplate = .init()
     /// Why it cannot be ordered.
     public var obstacle: String?
   }

@@ -23,7 +23,9 @@ extension CertManager.Certificate: FieldDecodable {
     secretName: String, issuer: CertManager.IssuerReference, names written: [String], commonName: String?,
     privateKey: CertManager.KeyOptions
   ) {
-    (self.secretName, self.issuer, self.privateKey) = (secretName, issuer, privateKey)
+    self.secretName = secretName
+    self.issuer = issuer
+    self.privateKey = privateKey
     self.commonName = commonName?.lowercased()
     names = Set((written + [commonName].compactMap(\.self)).map { AddressForm.canonical($0.lowercased()) }).sorted()
     obstacle = firstObstacle

@@ -11,7 +11,10 @@ struct CertificateAnnotations {
   private let meta: ObjectMeta
   private let spec: MeshObject.Spec
 
-  init(_ meta: ObjectMeta, _ spec: MeshObject.Spec) { (self.meta, self.spec) = (meta, spec) }
+  init(_ meta: ObjectMeta, _ spec: MeshObject.Spec) {
+    self.meta = meta
+    self.spec = spec
+  }
 
   private subscript(name: String) -> String? { meta.annotations[Self.prefix + name] }
 

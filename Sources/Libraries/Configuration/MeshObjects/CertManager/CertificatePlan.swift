@@ -59,7 +59,8 @@ public struct CertificatePlan: Sendable {
     var owners: [ObjectKey: ObjectKey] = [:]
     for object in served.filter({ $0.key.kind == .certificate }) + served.filter({ $0.key.kind != .certificate }) {
       for spec in object.askedCertificates {
-        let (namespace, isWritten) = (object.key.namespace, object.key.kind == .certificate)
+        let namespace = object.key.namespace
+        let isWritten = object.key.kind == .certificate
         let key = isWritten ? object.key : ObjectKey(kind: .certificate, namespace: namespace, name: spec.secretName)
         var certificate = Certificate(
           key: key, origin: object.key, labels: object.meta.labels, spec: spec, isOfTeam: teams.contains(namespace))

@@ -22,8 +22,12 @@ public struct CertificateReport: Codable, Hashable, Sendable {
   public var renewalTime: Int64?
 
   public init(_ certificate: CertificatePlan.Certificate) {
-    (namespace, name, origin) = (certificate.key.namespace, certificate.key.name, certificate.origin.description)
-    (issuer, secretName, names) = (certificate.issuer, certificate.spec.secretName, certificate.spec.names)
+    namespace = certificate.key.namespace
+    name = certificate.key.name
+    origin = certificate.origin.description
+    issuer = certificate.issuer
+    secretName = certificate.spec.secretName
+    names = certificate.spec.names
     problem = certificate.obstacle
   }
 

@@ -62,9 +62,9 @@ package struct KindDuties: Sendable {
 
 extension KindDuties.SafeStart {
   /// It restricts nothing.
-  static let harmless: Self = Self(closes: .nothing, withoutTarget: .nothing, fallsBack: true)
+  static let harmless: Self = .init(closes: .nothing, withoutTarget: .nothing, fallsBack: true)
   /// Its absence lets nothing in, but its earlier version might.
-  static let absent: Self = Self(closes: .nothing, withoutTarget: .nothing, fallsBack: false)
+  static let absent: Self = .init(closes: .nothing, withoutTarget: .nothing, fallsBack: false)
 
   /// Without the Gateway, Service or ServiceEntry that a policy targets, the same calls may take a way that it does not cover.
   static func policy(_ closes: KindDuties.Closure) -> Self { Self(closes: closes, withoutTarget: .everything, fallsBack: true) }

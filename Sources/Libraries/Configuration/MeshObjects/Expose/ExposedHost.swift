@@ -24,7 +24,7 @@ public struct ExposedHost: Encodable, Sendable {
     let objects: [ObjectKey: MeshObject] = Dictionary(written.map { ($0.key, $0) }) { first, _ in first }
     var addresses: [String: String] = [:]
     for object in written where object.key.kind == .serviceEntry {
-      let spec: DocumentTree = DocumentTree(object.tree)["spec"]
+      let spec = DocumentTree(object.tree)["spec"]
       for host in spec["hosts"].texts { addresses[host] = spec["endpoints"].items.first?["address"].text }
     }
     return written.compactMap { ExposedHost($0, objects, addresses) }.sorted {
@@ -36,13 +36,14 @@ public struct ExposedHost: Encodable, Sendable {
   public static func moving(_ addresses: @autoclosure () -> [String], among objects: [MeshObject]) -> [String] {
     let pools: [StoredObject] = objects.filter { $0.key.kind == .ipAddressPool }.map { StoredObject($0, created: 0) }
     if pools.isEmpty { return [] }
-    let known: AddressPools = AddressPools(among: pools, teams: [])
+    let known = AddressPools(among: pools, teams: [])
     return addresses().filter { !known.names(containing: $0).isEmpty }
   }
 
   /// - Parameter entries: the addresses of the ServiceEntries of `expose`, by their hosts.
   private init?(_ gateway: MeshObject, _ objects: [ObjectKey: MeshObject], _ entries: [String: String]) {
-    let (key, isIstio): (ObjectKey, Bool) = (gateway.key, gateway.key.kind == .gateway)
+    let key = gateway.key
+    let isIstio = gateway.key.kind == .gateway
     let listeners: [GatewayWays.Listener] = GatewayWays.listeners(of: gateway).filter { Exposure.name(of: $0.host) == key.name }
     guard let host = listeners.first?.host else { return nil }
     func port(_ scheme: String) -> UInt16? {
@@ -58,7 +59,11 @@ public struct ExposedHost: Encodable, Sendable {
     let route: MeshObject? = objects[
       ObjectKey(kind: isIstio ? .virtualService : .httpRoute, namespace: key.namespace, name: key.name)]
     let rules: [YAMLNode] = route.map { ExposedRoute.rules(of: $0.tree) } ?? []
-    (self.host, namespace, self.isIstio, httpPort, httpsPort) = (host, key.namespace, isIstio, port("http"), port("https"))
+    self.host = host
+    namespace = key.namespace
+    self.isIstio = isIstio
+    httpPort = port("http")
+    httpsPort = port("https")
     addresses = gateway.tree.nodes(at: ["spec", "addresses", "value"]).compactMap { DocumentTree($0).text }
     routes = Dictionary(grouping: rules, by: ExposedRoute.path).sorted { $0.key ?? "" < $1.key ?? "" }.map { path, own in
       Route(

@@ -50,7 +50,8 @@ struct ExposedRoute {
   // MARK: New rules
 
   var backend: YAMLNode {
-    let (name, port): (YAMLNode, YAMLNode) = (.text(exposure.backendHost), .number(Int(exposure.port)))
+    let name: YAMLNode = .text(exposure.backendHost)
+    let port: YAMLNode = .number(Int(exposure.port))
     if isIstio { return .map([("host", name), ("port", .map([("number", port)]))]) }
     let kind: [(String, YAMLNode)] = [("group", .text(ObjectKind.gateway.group)), ("kind", .text("Hostname"))]
     return .map((exposure.kind == .service ? [] : kind) + [("name", name), ("port", port)])

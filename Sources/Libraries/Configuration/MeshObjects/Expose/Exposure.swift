@@ -33,7 +33,7 @@ public struct Exposure: Sendable {
   public var port: UInt16
   /// The prefix of the paths that lead to the target; nil: all others.
   public var path: String?
-  public var options: HostOptions = HostOptions()
+  public var options: HostOptions = .init()
   public var issuer: ObjectKey
   public var plainPort: UInt16 = 80
   public var securePort: UInt16 = 443
@@ -42,7 +42,10 @@ public struct Exposure: Sendable {
   public var isIstio: Bool = false
 
   public init(namespace: String, service: String, port: UInt16, issuer: ObjectKey) {
-    (self.namespace, self.service, self.port, self.issuer) = (namespace, service, port, issuer)
+    self.namespace = namespace
+    self.service = service
+    self.port = port
+    self.issuer = issuer
   }
 
   var backend: GatewayWays.Backend { GatewayWays.Backend(ExposedRoute(self).backend, in: namespace) }

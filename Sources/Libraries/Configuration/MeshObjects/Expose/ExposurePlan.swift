@@ -28,7 +28,7 @@ public struct ExposurePlan: Sendable {
     retrying attempts: [String: Int64] = [:],
     among objects: [MeshObject], dedicated: Set<ObjectKey> = []
   ) {
-    let ways: GatewayWays = GatewayWays(objects)
+    let ways = GatewayWays(objects)
     if let fresh = issuer.flatMap({ YAMLParser.parse(Array($0.utf8)).documents.first }) {
       write(Exposure.Document(key: exposure.issuer, tree: fresh), in: ways) { ExposureUpdate.issuer($0, like: fresh) }
     }
@@ -39,7 +39,7 @@ public struct ExposurePlan: Sendable {
       if let exposed = present.first(where: { $0.host == host }) { consider(exposed, for: exposure) }
       let documents: [Exposure.Document] = exposure.objects(for: host, retrying: attempts[host])
       let gateway: MeshObject? = documents.first(where: \.isGateway).flatMap { ways.objects[$0.key] }
-      let update: ExposureUpdate = ExposureUpdate(exposure, host: host, gateway: gateway)
+      let update = ExposureUpdate(exposure, host: host, gateway: gateway)
       let start: Int = written.count
       for fresh in documents {
         write(fresh, in: ways) { (stored: MeshObject) throws(ExposureUpdate.Obstacle) in
@@ -47,7 +47,7 @@ public struct ExposurePlan: Sendable {
         }
       }
       let sources: [ConfigSource] = written[start...].map { ConfigSource(name: "expose", text: $0.document) }
-      let change: HostChange = HostChange(update, to: ChangeSet(sources).objects, in: ways, dedicated: dedicated)
+      let change = HostChange(update, to: ChangeSet(sources).objects, in: ways, dedicated: dedicated)
       obsolete += change.obsolete.map(\.stored)
       refusals += change.losses
       remarks += change.remarks
@@ -87,7 +87,7 @@ public struct ExposurePlan: Sendable {
       refusals.append(
         "\(host) has to move to the other API, and \(key) cannot follow; expose --remove the host, and expose it again")
     }
-    let plan: HostPolicyPlan = HostPolicyPlan(exposure, host: host, among: ways.objects, attached: ways.policies(on: own))
+    let plan = HostPolicyPlan(exposure, host: host, among: ways.objects, attached: ways.policies(on: own))
     for document in plan.written { write(document, in: ways) { _ in document.tree } }
     secrets += plan.secrets.map { ($0.key, $0.tree.yaml) }
     dropped += plan.dropped

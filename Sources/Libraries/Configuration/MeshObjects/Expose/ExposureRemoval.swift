@@ -10,7 +10,7 @@ public struct ExposureRemoval: Sendable {
 
   /// - Parameter path: only the rule for this prefix goes.
   public init(of names: [String], path: String?, in namespace: String, among all: [MeshObject]) {
-    let ways: GatewayWays = GatewayWays(all)
+    let ways = GatewayWays(all)
     let exposed: [ExposedHost] = ExposedHost.all(among: all)
     for name in names where !exposed.contains(where: { $0.host == name && $0.namespace == namespace }) {
       let place: String? = exposed.first { $0.host == name }.map { "add -n \($0.namespace)" }
@@ -22,7 +22,7 @@ public struct ExposureRemoval: Sendable {
     }
     var routes: [Exposure.Document] = []
     for one in chosen {
-      var exposure: Exposure = Exposure(namespace: namespace, service: "any", port: 80, issuer: ExposurePlan.settings)
+      var exposure = Exposure(namespace: namespace, service: "any", port: 80, issuer: ExposurePlan.settings)
       exposure.isIstio = one.isIstio
       let own: [MeshObject] = exposure.objects(for: one.host).compactMap { ways.objects[$0.key] }.filter(Exposure.hasWritten)
       if let path { routes += remove(path, of: one, own) } else { remove(one, own, ways) }

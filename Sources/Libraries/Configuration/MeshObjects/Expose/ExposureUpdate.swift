@@ -54,7 +54,7 @@ struct ExposureUpdate {
 
   /// Whether a rule of a VirtualService is the one that sends a whole port to HTTPS.
   static func isRedirect(_ rule: YAMLNode) -> Bool {
-    let tree: DocumentTree = DocumentTree(rule)
+    let tree = DocumentTree(rule)
     return tree["redirect"]["scheme"].text == "https" && tree["match"].items.flatMap(\.entries).map(\.key) == ["port"]
   }
 

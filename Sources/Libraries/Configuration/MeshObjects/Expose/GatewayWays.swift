@@ -206,7 +206,7 @@ struct GatewayWays {
 extension GatewayWays.Backend {
   /// - Parameter node: an item of `backendRefs`, or Istio's `destination`.
   init(_ node: YAMLNode, in namespace: String) {
-    let tree: DocumentTree = DocumentTree(node)
+    let tree = DocumentTree(node)
     guard let host = tree["host"].text else {
       let name: String = tree["name"].text ?? ""
       let isService: Bool = (tree["kind"].text ?? "Service") == "Service"

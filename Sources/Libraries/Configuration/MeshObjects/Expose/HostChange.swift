@@ -18,10 +18,12 @@ struct HostChange {
   init(_ update: ExposureUpdate, to written: [MeshObject], in ways: GatewayWays, dedicated: Set<ObjectKey>) {
     var other: Exposure = update.exposure
     other.isIstio.toggle()
-    (other.addresses, other.options) = ([], HostOptions())
+    other.addresses = []
+    other.options = HostOptions()
     let former: MeshObject? = other.objects(for: update.host).first(where: \.isGateway).flatMap { ways.objects[$0.key] }
     let ports: ExposureUpdate.Ports = ExposureUpdate(other, host: update.host, gateway: former).former
-    (other.plainPort, other.securePort) = (ports.plain ?? other.plainPort, ports.secure ?? other.securePort)
+    other.plainPort = ports.plain ?? other.plainPort
+    other.securePort = ports.secure ?? other.securePort
     let own: [(stored: MeshObject, fresh: YAMLNode)] = other.objects(for: update.host).compactMap { fresh in
       guard let stored = ways.objects[fresh.key], Exposure.hasWritten(stored), !written.contains(where: { $0.key == fresh.key })
       else { return nil }
@@ -31,7 +33,9 @@ struct HostChange {
     obsolete = own.contains { $0.stored.key.kind != .certificate } ? own : []
     reference = ExposureUpdate(other, host: update.host, gateway: former)
     new = written.filter { $0.key.kind != .certificate && $0.key.name == Exposure.name(of: update.host) }
-    (self.update, self.ways, self.dedicated) = (update, ways, dedicated)
+    self.update = update
+    self.ways = ways
+    self.dedicated = dedicated
   }
 
   var losses: [String] { (lostByChangeOfAPI + lostByChangeOfPort + lostByTakingOver).removingRepeats() }
@@ -171,7 +175,7 @@ struct HostChange {
   /// For an open host, the other names under which its service is guarded.
   private var guardedNames: [String] {
     guard let gateway, let route, !update.exposure.options.addsGuard else { return [] }
-    let own: GatewayWays.Way = GatewayWays.Way(
+    let own = GatewayWays.Way(
       gateway: gateway, listeners: GatewayWays.listeners(of: gateway), route: route, delegates: [], routeHosts: [host])
     guard ways.guards(of: own).isEmpty else { return [] }
     let shared: [MeshObject] = ways.policiesOfDefaultGateway

@@ -18,7 +18,9 @@ struct HostPolicyPlan {
 
   /// - Parameter attached: the policies on the host's Gateway and routes.
   init(_ exposure: Exposure, host: String, among objects: [ObjectKey: MeshObject], attached: [MeshObject]) {
-    (self.exposure, self.host, self.objects) = (exposure, host, objects)
+    self.exposure = exposure
+    self.host = host
+    self.objects = objects
     let others: [MeshObject] = attached.filter { $0.key.kind == .securityPolicy && $0.key != key(.login) }
     if options.changesLogin || options.passwords != nil, let other = others.first {
       refusals.append("\(other.key) is the login of \(host), and expose has not written it; delete it first")

@@ -33,7 +33,8 @@ extension GatewayAPI {
         if let form = Self.missedForm(of: text, named: name) { refuse(path, "'\(text.prefix(80))' is not \(form)") }
         return
       }
-      let (items, entries) = (value.items, value.entries)
+      let items = value.items
+      let entries = value.entries
       if !items.isEmpty { checkList(items, named: name, at: path) }
       for (index, item) in items.enumerated() { visit(item, named: name, at: path[index]) }
       guard !entries.isEmpty, !Self.freeMappings.contains(name) else { return }
@@ -78,7 +79,8 @@ extension GatewayAPI {
     }
 
     private mutating func checkMapping(_ mapping: DocumentTree, named name: String, at path: FieldPath) {
-      let (type, value) = (mapping["type"].text, mapping["value"].text)
+      let type = mapping["type"].text
+      let value = mapping["value"].text
       switch name {
       case "path" where type != "RegularExpression":
         if let value, let found = Self.firstForeignCharacter(ofPath: value) {

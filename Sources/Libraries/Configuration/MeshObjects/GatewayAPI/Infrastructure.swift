@@ -129,9 +129,8 @@ extension GatewayAPI {
     /// The restrictions of a ConfigMap that patches a Gateway's Service.
     static func guards(in map: ConfigMap) -> [UnenforcedGuard] {
       guard let text = map.data["service"] else { return [] }
-      let (service, path) = (
-        DocumentTree(YAMLParser.parse(Array(text.utf8)).documents.first), FieldPath.root / "data" / "service"
-      )
+      let service = DocumentTree(YAMLParser.parse(Array(text.utf8)).documents.first)
+      let path = FieldPath.root / "data" / "service"
       return FieldGuards.sourceRanges(in: service["spec"], at: path / "spec")
         + AnnotationGuards.guards(in: service["metadata"]["annotations"], at: path / "metadata" / "annotations")
     }

@@ -149,7 +149,8 @@ extension GatewayAPI {
 
     private func excludes(_ first: Claim, _ second: Claim, _ topology: Topology) -> Bool {
       guard let one = first.listener, let other = second.listener else { return false }
-      let (a, b) = (topology.listeners[one].spec, topology.listeners[other].spec)
+      let a = topology.listeners[one].spec
+      let b = topology.listeners[other].spec
       let transport = Topology.transport(a)
       return transport != Topology.transport(b) || transport == "TCP" || a.isUDP
         || transport == "TLS" && a.hostname == b.hostname

@@ -46,7 +46,8 @@ extension GatewayAPI.Session: FieldDecodable {
   }
 
   init(_ fields: inout Fields) {
-    let (described, header): (Cookie?, Header?) = (fields.object("cookie"), fields.object("header"))
+    let described: Cookie? = fields.object("cookie")
+    let header: Header? = fields.object("header")
     let sessionName = fields.text("sessionName")
     name = described?.name ?? header?.name ?? sessionName
     cookiePath = described?.path

@@ -77,7 +77,11 @@ extension GatewayAPI {
       let port: UInt16
       let isUDP: Bool
 
-      init(of listener: ServedListener) { (gateway, port, isUDP) = (listener.gateway, listener.spec.port, listener.spec.isUDP) }
+      init(of listener: ServedListener) {
+        gateway = listener.gateway
+        port = listener.spec.port
+        isUDP = listener.spec.isUDP
+      }
     }
 
     /// - Parameter objects: oldest first.

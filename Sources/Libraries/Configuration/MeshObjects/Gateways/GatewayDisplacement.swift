@@ -42,7 +42,8 @@ package enum GatewayDisplacement {
     let served = share(before, settings).served
     var told: Set<Listener> = []
     return losses.compactMap { loss -> Finding? in
-      let (owner, name) = (loss.listener.owner, loss.listener.name)
+      let owner = loss.listener.owner
+      let name = loss.listener.name
       // A team takes no port from others, and is not told their names.
       let isHidden = settings.teams.contains(loss.taker.namespace) && loss.taker.namespace != owner.namespace
       guard !isHidden, served.contains(loss.listener), told.insert(Listener(owner: owner, name: name)).inserted

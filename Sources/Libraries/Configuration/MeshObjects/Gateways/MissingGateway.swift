@@ -31,7 +31,8 @@ enum MissingGateway {
   {
     let labels = host.split(separator: ".", maxSplits: 2).map(String.init)
     guard labels.count == 3, labels[2] == "svc.\(settings.domain)" else { return nil }
-    let (name, namespace) = (labels[0], labels[1])
+    let name = labels[0]
+    let namespace = labels[1]
     if namespace == GatewayDefinition.defaultNamespace, GatewayDefinition.namesOfProfiles.contains(name) {
       return GatewayDefinition(name: name)
     }

@@ -18,7 +18,8 @@ enum PatchGuards {
   static func guards(in spec: DocumentTree, of filter: EnvoyFilter) -> [UnenforcedGuard] {
     let subjects = filter.patches.contains { $0.proxy?.mismatch != nil } ? translatedGuards(in: spec, of: filter) : []
     return zip(spec["configPatches"].items, filter.patches).enumerated().compactMap { index, item in
-      let (written, patch) = (item.0["patch"], item.1)
+      let written = item.0["patch"]
+      let patch = item.1
       let path = (FieldPath.spec / "configPatches")[index] / "patch"
       guard patch.operation != .remove else {
         let closes = [.listener, .filterChain, .virtualHost].contains(patch.applyTo)

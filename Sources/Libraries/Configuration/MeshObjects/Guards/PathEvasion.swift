@@ -25,7 +25,7 @@ public struct PathEvasion: Sendable {
       if list.values.contains(where: { ["*", "/*", "/{**}"].contains($0) }) { continue }
       // An exact path admits only that one spelling.
       guard let index = list.values.firstIndex(where: { keepsOut || $0.contains("*") }) else { continue }
-      let value: String = String(list.values[index].prefix(80))
+      let value = String(list.values[index].prefix(80))
       let spellings: [String] = Self.spellings(evading: value, keepsOut: keepsOut, under: mode)
       path = list.path[index]
       reason =

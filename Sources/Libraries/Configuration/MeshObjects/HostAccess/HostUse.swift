@@ -99,7 +99,8 @@ extension HostConfinement {
     let key = MeshConfiguration.key
     let rules = under(meshSettings: changeSet.objects.first { $0.key == key } ?? current[key]?.object)
     let found = changeSet.objects.filter { confines($0.key.namespace) }.flatMap { object -> [Finding] in
-      let (namespace, place) = (object.key.namespace, changeSet.places[object.key])
+      let namespace = object.key.namespace
+      let place = changeSet.places[object.key]
       let refused = object.hostUses.filter { !rules.allow($0, in: namespace, nodeAddresses: nodeAddresses) }
       return refused.prefix(ConfigLimits.findingsMax).map { use in
         let whose = isHardened ? "in a hardened cluster" : "in the namespace of a team"

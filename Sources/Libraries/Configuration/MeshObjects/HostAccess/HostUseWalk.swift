@@ -142,7 +142,8 @@ private struct HostUseWalk {
     case .wasm(var plugin) where plugin.module.scheme == "file":
       guard refuses(.file, plugin.module.location, at: path) else { break }
       plugin.module.url = "file://\(HostUse.closedFile)"
-      (filter.code, filter.withholding) = (.wasm(plugin), "its module lies below none of the fileRoots")
+      filter.code = .wasm(plugin)
+      filter.withholding = "its module lies below none of the fileRoots"
     case .wasm, .processor: break
     }
     return filter

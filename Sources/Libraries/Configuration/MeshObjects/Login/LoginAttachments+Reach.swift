@@ -156,7 +156,8 @@ extension LoginAttachments {
 
   /// Only literal beginnings of paths are taken over, since a pattern may be what the node has died of.
   private func requests(of root: ObjectKey) -> (hosts: [String], prefixes: [[UInt8]]) {
-    var (hosts, paths): ([String], [String]) = ([], [])
+    var hosts: [String] = []
+    var paths: [String] = []
     if case .virtualService(let service)? = objects[root]?.spec {
       hosts = service.hosts.map { $0.lowercased() }
       paths = service.http.flatMap(\.prefixes)

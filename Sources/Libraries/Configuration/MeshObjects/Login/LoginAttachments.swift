@@ -48,8 +48,8 @@ package struct LoginAttachments: Sendable {
     if written.isEmpty, !withoutPolicies { return }
     for stored in all where Self.kinds.contains(stored.key.kind) { objects[stored.key] = stored.object }
     findParents(teams: teams)
-    let secrets: LoginSecrets = LoginSecrets(all)
-    let authorities: ProviderAuthorities = ProviderAuthorities(all)
+    let secrets = LoginSecrets(all)
+    let authorities = ProviderAuthorities(all)
     let settings: MeshObject? = all.first { $0.key == MeshConfiguration.key }?.object
     let root: String = MeshConfiguration.of(settings)?.rootNamespace ?? MeshConfiguration.key.namespace
     for stored in written {
@@ -166,7 +166,7 @@ package struct LoginAttachments: Sendable {
     _ spec: LoginPolicy, _ stored: StoredObject, _ secrets: LoginSecrets, _ authorities: ProviderAuthorities, root: String
   ) {
     let namespace: String = stored.key.namespace
-    var policy: Policy = Policy(key: stored.key)
+    var policy = Policy(key: stored.key)
     var login: Login = secrets.login(of: spec, stored, warnings: &policy.warnings)
     policy.secrets = spec.secrets.map { $0.key(seenFrom: namespace) }.filter { secrets.permits($0, to: namespace) }
     if stored.object.meta.annotations[LoginPolicy.dashboardAnnotation] == "true" {
@@ -194,11 +194,11 @@ package struct LoginAttachments: Sendable {
   }
 
   private mutating func attach(_ index: Int, to target: LoginPolicy.Target) {
-    let key: ObjectKey = ObjectKey(kind: target.kind, namespace: policies[index].key.namespace, name: target.name)
+    let key = ObjectKey(kind: target.kind, namespace: policies[index].key.namespace, name: target.name)
     let isGateway: Bool = [.gateway, .kubernetesGateway, .listenerSet].contains(key.kind)
     let gateways: Set<ObjectKey> = isGateway ? [gateway(of: key)] : parents[key] ?? []
     func note(_ effect: GuardGap.Effect, _ message: String) {
-      let gap: GuardGap = GuardGap(effect, of: policies[index].key, code: Finding.Code.login, at: .spec, message, hint: nil)
+      let gap = GuardGap(effect, of: policies[index].key, code: Finding.Code.login, at: .spec, message, hint: nil)
       policies[index].gaps.append(gap)
     }
     func refuse(_ reason: String, _ message: String) {
@@ -219,8 +219,8 @@ package struct LoginAttachments: Sendable {
       logins[index].problem = problem
       note(.unattached, "its routes answer 500: \(problem)")
     }
-    let place: Place = Place(owner: key, listener: position.map { sections[$0] })
-    let route: GatewayLogins.Target = GatewayLogins.Target(key, rule: position)
+    let place = Place(owner: key, listener: position.map { sections[$0] })
+    let route = GatewayLogins.Target(key, rule: position)
     if let older = isGateway ? places[place] : targets[route], older != index {
       return refuse("Conflicted", "the older \(policies[older].key) protects the \(key) instead; delete one of the two")
     }

@@ -128,7 +128,7 @@ extension LoginPolicy.APIKeys: FieldDecodable {
 
 extension LoginPolicy.OpenID: FieldDecodable {
   private struct Provider: FieldDecodable {
-    var settings: OpenIDLogin = OpenIDLogin()
+    var settings: OpenIDLogin = .init()
     var backends: [GatewayAPI.ObjectReference] = []
 
     init(_ fields: inout Fields) {
@@ -180,7 +180,10 @@ extension LoginPolicy.OpenID: FieldDecodable {
   }
 
   init(_ fields: inout Fields) {
-    if let provider: Provider = fields.required("provider") { (settings, backends) = (provider.settings, provider.backends) }
+    if let provider: Provider = fields.required("provider") {
+      settings = provider.settings
+      backends = provider.backends
+    }
     settings.clientID = fields.string("clientID") ?? ""
     clientID = fields.object("clientIDRef")
     if settings.clientID.isEmpty == (clientID == nil) {
@@ -210,8 +213,8 @@ extension LoginPolicy.OpenID: FieldDecodable {
   private mutating func readPaths(_ fields: inout Fields) {
     if let written = fields.string("redirectURL") {
       let parts: [Substring] = written.split(separator: "://", maxSplits: 1)
-      let scheme: String = String(parts.first ?? "")
-      let authority: String = String(parts.last?.prefix { $0 != "/" } ?? "")
+      let scheme = String(parts.first ?? "")
+      let authority = String(parts.last?.prefix { $0 != "/" } ?? "")
       settings.callbackPath = String(parts.last?.drop { $0 != "/" } ?? "")
       if scheme.lowercased() != "%req(x-forwarded-proto)%" { settings.callbackScheme = scheme }
       if authority.lowercased() != "%req(:authority)%" { settings.callbackAuthority = authority }

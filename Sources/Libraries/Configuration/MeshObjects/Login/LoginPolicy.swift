@@ -28,7 +28,7 @@ public struct LoginPolicy: Hashable, Sendable {
 
   // The settings of these three lack what the Secrets hold.
   struct OpenID: Hashable, Sendable {
-    var settings: OpenIDLogin = OpenIDLogin()
+    var settings: OpenIDLogin = .init()
     var clientID: SecretName?
     var clientSecret: SecretName?
     /// Their BackendTLSPolicies have the CAs of the provider.
@@ -36,12 +36,12 @@ public struct LoginPolicy: Hashable, Sendable {
   }
 
   struct Passwords: Hashable, Sendable {
-    var settings: PasswordLogin = PasswordLogin()
+    var settings: PasswordLogin = .init()
     var users: SecretName?
   }
 
   struct APIKeys: Hashable, Sendable {
-    var settings: APIKeyLogin = APIKeyLogin()
+    var settings: APIKeyLogin = .init()
     var credentials: [SecretName] = []
   }
 

@@ -27,10 +27,10 @@ final class LoginSecrets {
   /// - Parameter warnings: gets what keeps single users or clients out.
   func login(of policy: LoginPolicy, _ stored: StoredObject, warnings: inout [String]) -> Login {
     let namespace: String = stored.key.namespace
-    var login: Login = Login(policy: "\(namespace)/\(stored.key.name)", created: stored.created)
-    (login.oidc, login.passwords, login.apiKeys) = (
-      policy.oidc?.settings, policy.basicAuth?.settings, policy.apiKeyAuth?.settings
-    )
+    var login = Login(policy: "\(namespace)/\(stored.key.name)", created: stored.created)
+    login.oidc = policy.oidc?.settings
+    login.passwords = policy.basicAuth?.settings
+    login.apiKeys = policy.apiKeyAuth?.settings
     do throws(Unusable) {
       if let name = policy.oidc?.clientID { login.oidc?.clientID = try text("client-id", of: name, namespace) }
       if let name = policy.oidc?.clientSecret { login.oidc?.clientSecret = try text("client-secret", of: name, namespace) }

@@ -6,7 +6,7 @@ final class ProviderAuthorities {
   /// Oldest first.
   private let policies: [(key: ObjectKey, spec: GatewayAPI.BackendTLSPolicy)]
   private let objects: [StoredObject]
-  private lazy var references: GatewayAPI.ReferenceTable = GatewayAPI.ReferenceTable(
+  private lazy var references: GatewayAPI.ReferenceTable = .init(
     objects: objects, services: ChunkedArray(), domain: "", teams: [])
   /// Logins share the bytes.
   private var read: [ObjectKey: [UInt8]] = [:]

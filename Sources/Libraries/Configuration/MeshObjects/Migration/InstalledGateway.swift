@@ -14,7 +14,8 @@ struct InstalledGateway {
 
   static func all(in document: WrittenDocument, namespace fallback: String) -> [InstalledGateway] {
     let tree = document.tree
-    let (name, namespace) = (tree["metadata"]["name"].text ?? "", tree["metadata"]["namespace"].text ?? fallback)
+    let name = tree["metadata"]["name"].text ?? ""
+    let namespace = tree["metadata"]["namespace"].text ?? fallback
     let spec = tree["spec"]
     switch tree["kind"].text {
     case "IstioOperator":

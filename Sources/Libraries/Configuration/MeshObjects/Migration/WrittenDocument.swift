@@ -52,7 +52,8 @@ struct Kustomizations {
     for document in documents {
       let path = Self.steps(document.file)
       guard path.last == "kustomization.yaml" || path.last == "kustomization.yml" else { continue }
-      let (tree, folder) = (document.tree, Array(path.dropLast()))
+      let tree = document.tree
+      let folder = Array(path.dropLast())
       namespaces[folder] = tree["namespace"].text
       for patch in tree["patches"].items + tree["patchesStrategicMerge"].items {
         if let file = patch.text ?? patch["path"].text { patches.insert(Self.steps(file, from: folder)) }

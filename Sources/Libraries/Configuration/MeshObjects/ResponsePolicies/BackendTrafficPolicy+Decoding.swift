@@ -54,7 +54,8 @@ extension BackendTrafficPolicy: FieldDecodable {
 extension Fields {
   /// Nil, with a finding, for a kind that has no HTTP responses at a gateway.
   fileprivate mutating func targetKind() -> ObjectKind? {
-    let (group, name) = (string("group") ?? GatewayAPI.group, requiredString("kind"))
+    let group = string("group") ?? GatewayAPI.group
+    let name = requiredString("kind")
     let kind = ObjectKind(group: group, documentKind: name)
     if let kind, [.kubernetesGateway, .httpRoute, .grpcRoute, .gateway, .virtualService].contains(kind) { return kind }
     if let kind, [.tcpRoute, .tlsRoute, .udpRoute, .listenerSet].contains(kind) {
@@ -72,9 +73,10 @@ private struct TargetFields: FieldDecodable {
   let target: BackendTrafficPolicy.Target?
 
   init(_ fields: inout Fields) {
-    let (kind, name, section, path) = (
-      fields.targetKind(), fields.requiredString("name"), fields.text("sectionName"), fields.path
-    )
+    let kind = fields.targetKind()
+    let name = fields.requiredString("name")
+    let section = fields.text("sectionName")
+    let path = fields.path
     if kind == .gateway, section != nil { fields.error("sectionName", "Istio's Gateway is a target only as a whole") }
     target = kind.map { BackendTrafficPolicy.Target(kind: $0, name: name, section: section, path: path) }
   }
@@ -84,7 +86,8 @@ private struct SelectorFields: FieldDecodable {
   let selector: BackendTrafficPolicy.Selector?
 
   init(_ fields: inout Fields) {
-    let (kind, labels) = (fields.targetKind(), GatewayAPI.Selector(&fields))
+    let kind = fields.targetKind()
+    let labels = GatewayAPI.Selector(&fields)
     fields.note("namespaces", "only its own namespace is searched")
     selector = kind.map { BackendTrafficPolicy.Selector(kind: $0, labels: labels) }
   }

@@ -19,7 +19,8 @@ enum PageText {
         tries += 1
         if let format = CommandFormat("%\(String(decoding: name, as: UTF8.self))%"), format.problems.isEmpty {
           parts += (text.isEmpty ? [] : [.text(text)]) + format.parts
-          (text, rest) = ([], rest.dropFirst(name.count + 1))
+          text = []
+          rest = rest.dropFirst(name.count + 1)
           continue
         }
       }

@@ -44,7 +44,8 @@ private struct MatchFields: FieldDecodable {
 
   init(_ fields: inout Fields) {
     let written: ([StatusFields], [HeaderMatchFields]) = (fields.list("statusCodes"), fields.list("responseHeaders"))
-    (statuses, headers) = (written.0.compactMap(\.range), written.1.compactMap(\.match))
+    statuses = written.0.compactMap(\.range)
+    headers = written.1.compactMap(\.match)
     if statuses.count > ResponsePolicyLimits.statuses {
       fields.error("statusCodes", "at most \(ResponsePolicyLimits.statuses)")
     }
@@ -67,7 +68,8 @@ private struct StatusFields: FieldDecodable {
     var range: ClosedRange<Int>?
 
     init(_ fields: inout Fields) {
-      let (start, end) = (fields.requiredInt("start", in: 100...999), fields.requiredInt("end", in: 100...999))
+      let start = fields.requiredInt("start", in: 100...999)
+      let end = fields.requiredInt("end", in: 100...999)
       guard let start, let end else { return }
       if start < end { range = start...end } else { fields.error("end", "end must be greater than start") }
     }
@@ -77,7 +79,8 @@ private struct StatusFields: FieldDecodable {
 
   init(_ fields: inout Fields) {
     let kind: Kind = fields.name("type") ?? .value
-    let (value, bounds) = (fields.int("value", in: 100...999), fields.object("range") as Bounds?)
+    let value = fields.int("value", in: 100...999)
+    let bounds = fields.object("range") as Bounds?
     range = kind == .value ? value.map { $0...$0 } : bounds?.range
     let needed = kind.rawValue.lowercased()
     if !fields.has(needed) { fields.error(needed, "\(needed) must be set for type \(kind.rawValue)") }
@@ -96,7 +99,8 @@ private struct HeaderMatchFields: FieldDecodable {
     let match: StringMatch?
 
     init(_ fields: inout Fields) {
-      let (kind, text): (Kind, String) = (fields.name("type") ?? .exact, fields.requiredString("value"))
+      let kind: Kind = fields.name("type") ?? .exact
+      let text = fields.requiredString("value")
       let bytes = Array(text.utf8)
       switch kind {
       case .exact: match = .exact(bytes)
@@ -112,7 +116,8 @@ private struct HeaderMatchFields: FieldDecodable {
   let match: FieldMatch?
 
   init(_ fields: inout Fields) {
-    let (name, value) = (fields.requiredString("name"), fields.required("value") as Value?)
+    let name = fields.requiredString("name")
+    let value = fields.required("value") as Value?
     if !name.isEmpty, !NameForm.isFieldName(name) { fields.error("name", "'\(name.prefix(80))' is not a header name") }
     match = value?.match.map { FieldMatch(name: Array(name.lowercased().utf8), match: $0) }
   }
@@ -130,7 +135,8 @@ private struct PageFields: FieldDecodable {
 
     init(_ fields: inout Fields) {
       let kind: Kind = fields.name("type") ?? .inline
-      let (text, reference) = (fields.string("inline"), fields.reference("valueRef", kind: "ConfigMap"))
+      let text = fields.string("inline")
+      let reference = fields.reference("valueRef", kind: "ConfigMap")
       if kind == .inline { inline = text } else { configMap = reference?.name }
       let needed = kind == .inline ? "inline" : "valueRef"
       if !fields.has(needed) { fields.error(needed, "\(needed) must be set for type \(kind.rawValue)") }
@@ -147,7 +153,8 @@ private struct PageFields: FieldDecodable {
   init(_ fields: inout Fields) {
     page = ErrorPage(
       status: fields.int("statusCode", in: 200...599).map { UInt16($0) }, contentType: fields.text("contentType"))
-    let (body, change) = (fields.object("body") as Body?, fields.object("header") as GatewayAPI.HeaderChange?)
+    let body = fields.object("body") as Body?
+    let change = fields.object("header") as GatewayAPI.HeaderChange?
     configMap = body?.configMap
     page.body = PageText.parts(of: body?.inline ?? "")
     if let type = page.contentType, HeaderValueForm.hasControls(type) { fields.error("contentType", "has control characters") }

@@ -94,7 +94,8 @@ package enum SharedLimit: Sendable, CaseIterable {
     owner: (Claim) -> (namespace: String, places: Int)
   ) -> [Claim] {
     var room: [String: Int] = [:]
-    var (first, last): ([Claim], [Claim]) = ([], [])
+    var first: [Claim] = []
+    var last: [Claim] = []
     for claim in claims {
       let (namespace, places) = owner(claim)
       guard teams.contains(namespace) else {

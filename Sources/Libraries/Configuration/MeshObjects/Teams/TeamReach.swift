@@ -9,7 +9,8 @@ package struct TeamReach {
   /// Nil for a namespace that is no team's.
   package init?(_ namespace: String, among teams: Set<String>, domain: String) {
     guard teams.contains(namespace) else { return nil }
-    (self.namespace, self.domain) = (namespace, domain)
+    self.namespace = namespace
+    self.domain = domain
   }
 
   private func resolved(_ host: String) -> String { HostName.resolve(host, namespace: namespace, domain: domain) }
@@ -73,7 +74,8 @@ extension Sidecar {
   package var withoutHostPorts: Sidecar {
     var confined = self
     for index in egress.indices where egress[index].bind != nil || egress[index].captureMode == .none {
-      (confined.egress[index].bind, confined.egress[index].captureMode) = (nil, .byDefault)
+      confined.egress[index].bind = nil
+      confined.egress[index].captureMode = .byDefault
     }
     confined.ingress.removeAll { item in
       let isOwnPort = item.defaultEndpoint.map { !$0.hasPrefix("unix:") && $0.hasSuffix(":\(item.port.number)") } ?? true

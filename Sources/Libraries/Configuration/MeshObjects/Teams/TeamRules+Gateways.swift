@@ -95,7 +95,8 @@ extension TeamRules {
 
   func problems(of route: GatewayAPI.Topology.Route) -> [Problem] {
     route.common.parents.enumerated().compactMap { position, parent in
-      let (path, place) = ((FieldPath.spec / "parentRefs")[position], parent.namespace ?? namespace)
+      let path = (FieldPath.spec / "parentRefs")[position]
+      let place = parent.namespace ?? namespace
       guard place != namespace else {
         guard parent.kind == "Service", !route.callsOnlyOwnServices else { return nil }
         return narrowed(path, "routes to other namespaces", hint: nil)

@@ -22,7 +22,8 @@ extension TeamRules {
         return result
       }
       var finding = finding
-      (finding.reason, finding.hint) = (shown(finding.reason), finding.hint.map(shown))
+      finding.reason = shown(finding.reason)
+      finding.hint = finding.hint.map(shown)
       return finding
     }
   }

@@ -15,7 +15,9 @@ public struct TeamRules {
 
   private init?(_ namespace: String, _ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
     guard let reach = TeamReach(namespace, among: settings.teams, domain: settings.domain) else { return nil }
-    (self.reach, self.index, self.settings) = (reach, index, settings)
+    self.reach = reach
+    self.index = index
+    self.settings = settings
     mesh = index.mesh
   }
 
@@ -51,7 +53,9 @@ public struct TeamRules {
 
   private func excess(after changed: [MeshObject], replacing old: [StoredObject]) -> [Problem] {
     let quota = TeamQuota(of: index[ObjectKey(kind: .namespace, namespace: "", name: namespace)]?.object)
-    let (all, keys, hint) = (index.all(in: namespace), Set(changed.map(\.key)), TeamQuota.hint(for: namespace))
+    let all = index.all(in: namespace)
+    let keys = Set(changed.map(\.key))
+    let hint = TeamQuota.hint(for: namespace)
     let before = all.filter { !keys.contains($0.key) } + old.filter { $0.key.namespace == namespace }
     return quota.excess(of: all, before: before, in: index.budget).map { share, isLent in
       guard isLent else { return refusal(.root, "have more than \(share)", hint: hint) }

@@ -100,7 +100,10 @@ struct ChangeAnalysis {
     let object: String
     let path: FieldPath
 
-    init(_ finding: Finding) { (object, path) = (finding.object, finding.path.enclosing) }
+    init(_ finding: Finding) {
+      object = finding.object
+      path = finding.path.enclosing
+    }
   }
 
   /// As analyzers name objects.
@@ -111,7 +114,8 @@ struct ChangeAnalysis {
   /// The Service that a registration implies.
   private static func service(_ host: String, _ ports: Set<UInt16>) -> ConfigSource {
     let labels = host.split(separator: ".", maxSplits: 2)
-    let (name, namespace) = (labels.first ?? "", labels.dropFirst().first ?? "")
+    let name = labels.first ?? ""
+    let namespace = labels.dropFirst().first ?? ""
     let items = ports.sorted().map { "{port: \($0)}" }.joined(separator: ", ")
     let type: String =
       host.hasSuffix(ExportedService.suffix) ? "\(ServiceExport.group)/v1beta1, kind: ServiceImport" : "v1, kind: Service"

@@ -43,7 +43,7 @@ public struct ConfigurationIndex: Sendable {
   private var definers: [Name: Set<ObjectKey>] = [:]
   private var users: [Name: Set<ObjectKey>] = [:]
   private var byNamespace: [String: Set<ObjectKey>] = [:]
-  private(set) var discovered: DiscoveredNamespaces = DiscoveredNamespaces()
+  private(set) var discovered: DiscoveredNamespaces = .init()
   private(set) var mesh: MeshConfiguration?
   private(set) var budget: CompileBudget
 

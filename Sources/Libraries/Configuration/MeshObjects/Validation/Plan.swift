@@ -125,11 +125,13 @@ public enum LineDifference {
       }
     }
     var result: [String] = []
-    var (i, j) = (0, 0)
+    var i = 0
+    var j = 0
     while i < a.count || j < b.count {
       if i < a.count, j < b.count, a[i] == b[j] {
         result.append(" \(a[i])")
-        (i, j) = (i + 1, j + 1)
+        i += 1
+        j += 1
       } else if j == b.count || i < a.count && lengths[(i + 1) * width + j] >= lengths[i * width + j + 1] {
         result.append("-\(a[i])")
         i += 1

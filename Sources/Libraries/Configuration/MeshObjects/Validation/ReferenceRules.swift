@@ -42,7 +42,10 @@ public enum ReferenceRules {
         let `protocol`: PortProtocol
 
         public init(name: String, servicePort: UInt16?, port: UInt16, protocol spoken: PortProtocol) {
-          (self.name, self.servicePort, self.port, self.protocol) = (name, servicePort, port, spoken)
+          self.name = name
+          self.servicePort = servicePort
+          self.port = port
+          self.protocol = spoken
         }
       }
 

@@ -20,7 +20,8 @@ struct TenantRules {
   private let ruleExports: [String]
 
   init(_ index: ConfigurationIndex, settings: ReferenceRules.Settings) {
-    (domain, teams) = (settings.domain, settings.teams)
+    domain = settings.domain
+    teams = settings.teams
     zones = [".svc.\(domain)"] + (settings.hasImports || index.count(of: .exports) > 0 ? [ExportedService.suffix] : [])
     let mesh = index.mesh
     rootNamespace = mesh?.rootNamespace ?? settings.rootNamespace

@@ -66,7 +66,12 @@ enum JSONSource {
 
     mutating func advance(to target: Int, in text: [UInt8]) {
       while offset < target {
-        if text[offset] == 0x0A { (line, column) = (line + 1, 1) } else if text[offset] & 0xC0 != 0x80 { column += 1 }
+        if text[offset] == 0x0A {
+          line += 1
+          column = 1
+        } else if text[offset] & 0xC0 != 0x80 {
+          column += 1
+        }
         offset += 1
       }
     }

@@ -11,17 +11,37 @@ struct LookAlike {
   init?(_ scalar: Unicode.Scalar) {
     self.scalar = scalar
     switch scalar.value {
-    case 0xA0, 0x202F: (kind, name, meant) = (.space, "a no-break space", "a plain space")
-    case 0x1680, 0x2000...0x200A, 0x205F, 0x3000: (kind, name, meant) = (.space, "a wide space", "a plain space")
-    case 0x200B, 0x2060, 0xFEFF: (kind, name, meant) = (.space, "an invisible character", "nothing")
-    case 0x201C...0x201F, 0xAB, 0xBB: (kind, name, meant) = (.quote, "a typographic quote", "\"")
-    case 0x2018...0x201B, 0x2039, 0x203A: (kind, name, meant) = (.quote, "a typographic quote", "'")
-    case 0x2010...0x2015, 0x2212: (kind, name, meant) = (.dash, "a dash", "-")
+    case 0xA0, 0x202F:
+      kind = .space
+      name = "a no-break space"
+      meant = "a plain space"
+    case 0x1680, 0x2000...0x200A, 0x205F, 0x3000:
+      kind = .space
+      name = "a wide space"
+      meant = "a plain space"
+    case 0x200B, 0x2060, 0xFEFF:
+      kind = .space
+      name = "an invisible character"
+      meant = "nothing"
+    case 0x201C...0x201F, 0xAB, 0xBB:
+      kind = .quote
+      name = "a typographic quote"
+      meant = "\""
+    case 0x2018...0x201B, 0x2039, 0x203A:
+      kind = .quote
+      name = "a typographic quote"
+      meant = "'"
+    case 0x2010...0x2015, 0x2212:
+      kind = .dash
+      name = "a dash"
+      meant = "-"
     case 0xFF01...0xFF5E:
       // Full-width forms follow the order of ASCII.
       let plain = Unicode.Scalar(UInt8(truncatingIfNeeded: scalar.value - 0xFEE0))
       guard "\"#'*,-:[]{}|>&!".unicodeScalars.contains(plain) else { return nil }
-      (kind, name, meant) = (.punctuation, "a full-width '\(plain)'", "'\(plain)'")
+      kind = .punctuation
+      name = "a full-width '\(plain)'"
+      meant = "'\(plain)'"
     default: return nil
     }
   }
@@ -43,7 +63,8 @@ struct LookAlike {
   /// What is wrong with a value that is written without quotes: blanks around it, or quotes that are none.
   static func problem(ofValue text: String) -> String? {
     guard isSuspect(text), let first = text.unicodeScalars.first, let last = text.unicodeScalars.last else { return nil }
-    let (opening, closing) = (LookAlike(first), LookAlike(last))
+    let opening = LookAlike(first)
+    let closing = LookAlike(last)
     if let space = [opening, closing].lazy.compactMap(\.self).first(where: { $0.kind == .space }) { return space.words }
     guard let opening, opening.kind == .quote, closing?.kind == .quote, text.unicodeScalars.count > 1 else { return nil }
     return opening.words + ", or put the whole in plain quotes where these belong to the text"

@@ -15,7 +15,7 @@ extension YAMLNode {
   func putting(_ new: YAMLNode?, at path: ArraySlice<String>) -> YAMLNode {
     guard let key = path.first else { return self }
     let inner: YAMLNode? = path.count == 1 ? new : (self[key] ?? .map([])).putting(new, at: path.dropFirst())
-    let tree: DocumentTree = DocumentTree(inner)
+    let tree = DocumentTree(inner)
     return setting(key, to: tree.text == nil && tree.entries.isEmpty && tree.items.isEmpty ? nil : inner)
   }
 

@@ -31,7 +31,8 @@ public struct ClusterPatch: PatchSettings {
   public let spelling: ListenerSetting?
 
   public init(_ settings: [ClusterSetting], spelling: ListenerSetting?) {
-    (self.settings, self.spelling) = (settings, spelling)
+    self.settings = settings
+    self.spelling = spelling
   }
 }
 

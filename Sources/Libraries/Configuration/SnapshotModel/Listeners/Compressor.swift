@@ -29,7 +29,10 @@ public struct Compressor: Sendable, Hashable {
   /// A response that does not say what it is stays as it is.
   public var needsContentType = false
 
-  public init(_ library: Library, isPreferred: Bool = false) { (self.library, precedence) = (library, isPreferred ? 1 : 0) }
+  public init(_ library: Library, isPreferred: Bool = false) {
+    self.library = library
+    precedence = isPreferred ? 1 : 0
+  }
 
   /// Envoy's list.
   public static let defaultContentTypes: Set<String> = [

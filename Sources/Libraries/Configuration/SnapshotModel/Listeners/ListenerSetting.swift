@@ -95,7 +95,10 @@ public struct MatchedSettings: Sendable, Hashable {
   public let settings: [ListenerSetting]
   public let match: PatchMatch
 
-  public init(_ settings: [ListenerSetting], where match: PatchMatch) { (self.settings, self.match) = (settings, match) }
+  public init(_ settings: [ListenerSetting], where match: PatchMatch) {
+    self.settings = settings
+    self.match = match
+  }
 
   /// The ports that the conditions name, also as the end of a name such as `0.0.0.0_9080` or `inbound|9080||`.
   public var namedPorts: [UInt16] {

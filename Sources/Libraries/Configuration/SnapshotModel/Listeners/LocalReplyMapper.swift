@@ -41,7 +41,10 @@ public struct ReplyFormat: Sendable, Hashable {
     public let key: String
     public let value: Value
 
-    public init(key: String, value: Value) { (self.key, self.value) = (key, value) }
+    public init(key: String, value: Value) {
+      self.key = key
+      self.value = value
+    }
   }
 
   /// Plain text, or an object in JSON.
@@ -49,5 +52,8 @@ public struct ReplyFormat: Sendable, Hashable {
   public var contentType: String
   public var omitsMissing = false
 
-  public init(_ root: Value, contentType: String) { (self.root, self.contentType) = (root, contentType) }
+  public init(_ root: Value, contentType: String) {
+    self.root = root
+    self.contentType = contentType
+  }
 }

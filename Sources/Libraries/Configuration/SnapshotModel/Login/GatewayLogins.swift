@@ -9,7 +9,10 @@ public struct GatewayLogins: Sendable, Hashable {
     public var rule: Int?
 
     public init(kind: String, namespace: String, name: String, rule: Int? = nil) {
-      (self.kind, self.namespace, self.name, self.rule) = (kind, namespace, name, rule)
+      self.kind = kind
+      self.namespace = namespace
+      self.name = name
+      self.rule = rule
     }
   }
 
@@ -21,7 +24,11 @@ public struct GatewayLogins: Sendable, Hashable {
     public let routes: Set<Target>
     public let login: Int?
 
-    public init(host: String, routes: Set<Target>, login: Int?) { (self.host, self.routes, self.login) = (host, routes, login) }
+    public init(host: String, routes: Set<Target>, login: Int?) {
+      self.host = host
+      self.routes = routes
+      self.login = login
+    }
 
     fileprivate var precision: Int { host.hasPrefix("*") ? host.utf8.count : .max }
   }
@@ -38,7 +45,10 @@ public struct GatewayLogins: Sendable, Hashable {
     public let namespace: String?
 
     public init(host: String, prefixes: [[UInt8]], policy: String?, namespace: String?) {
-      (self.host, self.prefixes, self.policy, self.namespace) = (host, prefixes, policy, namespace)
+      self.host = host
+      self.prefixes = prefixes
+      self.policy = policy
+      self.namespace = namespace
     }
 
     public func covers(host name: String) -> Bool { GatewayLogins.covers(host, name) }
@@ -82,7 +92,7 @@ public struct GatewayLogins: Sendable, Hashable {
 
   public subscript(index: Int) -> Login {
     if index >= 0 { return all[index] }
-    var login: Login = Login(policy: index == Self.closed ? "mesh/safe-start" : "mesh/conflict", created: 0)
+    var login = Login(policy: index == Self.closed ? "mesh/safe-start" : "mesh/conflict", created: 0)
     login.problem =
       index == Self.closed
       ? "the safe start leaves out an object that guards this request"
@@ -103,8 +113,8 @@ public struct GatewayLogins: Sendable, Hashable {
   ///   - host: the domain of its virtual host, or else its own host, in lower case.
   public func login(of origin: RouteOrigin?, at host: String) -> Int? {
     guard let origin else { return login(ofSitesAt: host, boundTo: nil) }
-    let rule: Target = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name, rule: origin.rule)
-    let route: Target = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)
+    let rule = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name, rule: origin.rule)
+    let route = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)
     if let own = targets[rule] ?? targets[route] {
       // The team's root could hand itself the tokens of another's login, by a header of the response.
       if let root = origin.root, root.namespace != origin.namespace, teams.contains(root.namespace) { return Self.conflicting }

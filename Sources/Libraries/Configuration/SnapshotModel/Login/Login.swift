@@ -46,7 +46,10 @@ public struct OpenIDLogin: Sendable, Hashable {
     public let header: String
     public let claim: String
 
-    public init(header: String, claim: String) { (self.header, self.claim) = (header, claim) }
+    public init(header: String, claim: String) {
+      self.header = header
+      self.claim = claim
+    }
   }
 
   public var issuer: String = ""

@@ -4,5 +4,8 @@ public struct SecretParameter: Sendable, Hashable {
   /// Set for a team's, which counts only on its routes and at its workloads.
   public let namespace: String?
 
-  public init(name: [UInt8], namespace: String?) { (self.name, self.namespace) = (name, namespace) }
+  public init(name: [UInt8], namespace: String?) {
+    self.name = name
+    self.namespace = namespace
+  }
 }

@@ -18,7 +18,10 @@ public struct InsertedRoute: PatchSettings {
   public var isForWorkloads = false
 
   public init(_ name: String, _ match: RouteMatch, _ action: Action, at place: Place) {
-    (self.name, self.match, self.action, self.place) = (name, match, action, place)
+    self.name = name
+    self.match = match
+    self.action = action
+    self.place = place
   }
 
   /// The `RouteOrigin.kind` of such routes.
@@ -37,7 +40,10 @@ public struct InsertedResponse: Sendable {
     guard let route = patch.effects[InsertedRoute.self], route.isForWorkloads,
       case .respond(let status, let body) = route.action
     else { return nil }
-    (self.patch, match, self.status, self.body) = (patch.id, route.match, status, body)
+    self.patch = patch.id
+    match = route.match
+    self.status = status
+    self.body = body
     fields = patch.effects[HeaderChanges.self]?.response.filter { $0.action != .remove }.map(\.field) ?? []
   }
 }

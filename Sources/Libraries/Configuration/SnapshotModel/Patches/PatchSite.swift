@@ -13,12 +13,22 @@ public struct PatchSite: Hashable, Sendable {
   /// The namespace and name of the Gateway, and the name of its port. Istio names them only in the routes of an HTTPS server.
   private var serverParts: [String] = []
 
-  public init(inbound port: UInt16, isTLS: Bool) { (context, self.port, self.isTLS) = (.inbound, port, isTLS) }
+  public init(inbound port: UInt16, isTLS: Bool) {
+    context = .inbound
+    self.port = port
+    self.isTLS = isTLS
+  }
 
-  public init(outbound port: UInt16) { (context, self.port) = (.outbound, port) }
+  public init(outbound port: UInt16) {
+    context = .outbound
+    self.port = port
+  }
 
   public init(_ listener: GatewayListener) {
-    (context, port, isTLS, bind) = (.gateway, listener.port, listener.role.isTLS, listener.bind)
+    context = .gateway
+    port = listener.port
+    isTLS = listener.role.isTLS
+    bind = listener.bind
     if case .http = listener.role {} else { isHTTP = listener.role.isHTTPS }
     serverNames = listener.serverNames.map(\.text)
     if listener.role.isHTTPS { serverParts = listener.server.split(separator: "/").suffix(3).map(String.init) }
@@ -73,12 +83,17 @@ public struct RouteNames: Hashable, Sendable {
 
   /// A virtual host that has one route for all requests.
   public init(virtualHost: String, route: String) {
-    (self.virtualHost, domains, self.route, action, identity) = (virtualHost, ["*"], route, .route, route)
+    self.virtualHost = virtualHost
+    domains = ["*"]
+    self.route = route
+    action = .route
+    identity = route
   }
 
   /// - Parameter match: the alternative that has matched. Istio makes a route of each, and appends its name.
   public init(_ route: Route, match: Int?, in host: VirtualHost) {
-    (virtualHost, domains) = (host.name, host.domains)
+    virtualHost = host.name
+    domains = host.domains
     let alternative = match.flatMap { route.matches[$0].name }.flatMap { $0.isEmpty ? nil : ".\($0)" }
     self.route = route.name + (alternative ?? "")
     identity = "\(route.origin?.description ?? "") \(self.route) \(match ?? 0)"

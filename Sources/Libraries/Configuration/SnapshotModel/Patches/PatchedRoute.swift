@@ -10,7 +10,10 @@ public struct PatchedRoute: Sendable {
     /// The service that it names at a workload, an index into `MeshSnapshot.services`.
     public var service: Int?
 
-    public init(_ site: PatchSite, _ names: RouteNames?) { (self.site, self.names) = (site, names) }
+    public init(_ site: PatchSite, _ names: RouteNames?) {
+      self.site = site
+      self.names = names
+    }
 
     public init(inbound port: UInt16, isTLS: Bool) {
       self.init(PatchSite(inbound: port, isTLS: isTLS), RouteNames(inbound: port))
@@ -66,8 +69,12 @@ public struct PatchedRoute: Sendable {
     func settings<Settings: PatchSettings>(_ level: Int) -> [Settings] {
       levels[level].compactMap { $0.effects[Settings.self] }
     }
-    (routeRetries, hostRetries, routeDescriptors, hostDescriptors) = (settings(0), settings(1), settings(0), settings(1))
-    (routeMetadata, hostMetadata) = (settings(0), settings(1))
+    routeRetries = settings(0)
+    hostRetries = settings(1)
+    routeDescriptors = settings(0)
+    hostDescriptors = settings(1)
+    routeMetadata = settings(0)
+    hostMetadata = settings(1)
     let counting = levels.map { $0.filter { $0.effects[RouteDescriptors.self] != nil } }
     keepsHostDescriptors = counting[1].contains { host in
       !counting[0].isEmpty && counting[0].allSatisfy { $0.scope.spares(host.id) }

@@ -22,7 +22,10 @@ public struct LuaScripts: PatchSettings {
   public var usual: ExtensionFilter?
   public var named: [String: ExtensionFilter]
 
-  public init(usual: ExtensionFilter?, named: [String: ExtensionFilter]) { (self.usual, self.named) = (usual, named) }
+  public init(usual: ExtensionFilter?, named: [String: ExtensionFilter]) {
+    self.usual = usual
+    self.named = named
+  }
 
   /// The choice of a route.
   public struct Choice: PatchSettings {
@@ -37,7 +40,10 @@ public struct InsertedAuthorizer: PatchSettings {
   /// The name by which a patch may add the service.
   public var cluster: String
 
-  public init(_ authorizer: ExternalAuthorizer, cluster: String) { (self.authorizer, self.cluster) = (authorizer, cluster) }
+  public init(_ authorizer: ExternalAuthorizer, cluster: String) {
+    self.authorizer = authorizer
+    self.cluster = cluster
+  }
 
   /// The settings of a route.
   public struct Check: PatchSettings {
@@ -56,7 +62,10 @@ public struct HeaderChange: Hashable, Sendable {
   public var action: Action
   public var keepsEmptyValue = false
 
-  public init(_ action: Action, _ field: HeaderOperations.Field) { (self.action, self.field) = (action, field) }
+  public init(_ action: Action, _ field: HeaderOperations.Field) {
+    self.action = action
+    self.field = field
+  }
 }
 
 /// The changes of headers by a route, a virtual host, a route configuration or the filter `header_mutation`.

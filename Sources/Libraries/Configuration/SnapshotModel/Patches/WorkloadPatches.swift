@@ -7,7 +7,10 @@ public struct WorkloadPatches: Hashable, Sendable {
   /// The ports of Services, by the workload's port that they lead to.
   public var servicePorts: [UInt16: [UInt16]] = [:]
 
-  public init(filters: [FilterPatch] = [], routes: [RoutePatch] = []) { (self.filters, self.routes) = (filters, routes) }
+  public init(filters: [FilterPatch] = [], routes: [RoutePatch] = []) {
+    self.filters = filters
+    self.routes = routes
+  }
 
   public func concern(_ context: PatchMatch.Context) -> Bool {
     filters.contains { $0.scope.match.holds(in: context) } || routes.contains { $0.scope.match.holds(in: context) }
@@ -81,7 +84,11 @@ public struct FilterPatch: Hashable, Sendable {
   public var effects: PatchEffects
 
   public init(id: String, name: String, _ placement: Placement, in scope: PatchScope = PatchScope(), _ effects: PatchEffects) {
-    (self.id, self.name, self.placement, self.scope, self.effects) = (id, name, placement, scope, effects)
+    self.id = id
+    self.name = name
+    self.placement = placement
+    self.scope = scope
+    self.effects = effects
   }
 }
 
@@ -96,7 +103,10 @@ public struct RoutePatch: Hashable, Sendable {
   public var effects: PatchEffects
 
   public init(id: String, _ level: Level, in scope: PatchScope = PatchScope(), _ effects: PatchEffects) {
-    (self.id, self.level, self.scope, self.effects) = (id, level, scope, effects)
+    self.id = id
+    self.level = level
+    self.scope = scope
+    self.effects = effects
   }
 
   public var overrides: [FilterOverride] { effects.all.compactMap { $0 as? FilterOverride } }

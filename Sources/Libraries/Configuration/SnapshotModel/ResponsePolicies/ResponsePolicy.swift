@@ -11,7 +11,10 @@ public struct ResponsePolicy: Sendable, Hashable {
   public var inherits: Bool
 
   public init(name: String, compressors: [Compressor]?, overrides: [ResponseOverride]?, inherits: Bool) {
-    (self.name, self.compressors, self.overrides, self.inherits) = (name, compressors, overrides, inherits)
+    self.name = name
+    self.compressors = compressors
+    self.overrides = overrides
+    self.inherits = inherits
   }
 }
 
@@ -39,7 +42,10 @@ public struct ResponseOverride: Sendable, Hashable {
   public var action: Action
 
   public init(source: Source, statuses: [ClosedRange<Int>], headers: [FieldMatch], action: Action) {
-    (self.source, self.statuses, self.headers, self.action) = (source, statuses, headers, action)
+    self.source = source
+    self.statuses = statuses
+    self.headers = headers
+    self.action = action
   }
 }
 
@@ -60,5 +66,8 @@ public struct ErrorPage: Sendable, Hashable {
   public var body: [CommandFormat.Part] = []
   public var headers = HeaderOperations.none
 
-  public init(status: UInt16?, contentType: String?) { (self.status, self.contentType) = (status, contentType) }
+  public init(status: UInt16?, contentType: String?) {
+    self.status = status
+    self.contentType = contentType
+  }
 }

@@ -8,7 +8,10 @@ public final class ResponsePolicyTable: Sendable {
     let rule: Int?
 
     public init(kind: String, namespace: String, name: String, rule: Int?) {
-      (self.kind, self.namespace, self.name, self.rule) = (kind, namespace, name, rule)
+      self.kind = kind
+      self.namespace = namespace
+      self.name = name
+      self.rule = rule
     }
   }
 
@@ -20,7 +23,9 @@ public final class ResponsePolicyTable: Sendable {
     public let policy: ResponsePolicy?
 
     public init(gateway: Int, hosts: ServerNamePattern, policy: ResponsePolicy?) {
-      (self.gateway, self.hosts, self.policy) = (gateway, hosts, policy)
+      self.gateway = gateway
+      self.hosts = hosts
+      self.policy = policy
     }
   }
 
@@ -70,7 +75,8 @@ extension ResponsePolicy {
   fileprivate func below(_ parent: ResponsePolicy?) -> ResponsePolicy {
     var own = self
     if own.inherits {
-      (own.compressors, own.overrides) = (own.compressors ?? parent?.compressors, own.overrides ?? parent?.overrides)
+      own.compressors = own.compressors ?? parent?.compressors
+      own.overrides = own.overrides ?? parent?.overrides
     }
     return own
   }

@@ -26,13 +26,22 @@ public struct ExportedService: Sendable, Hashable {
       name: String, node: NodeName, serviceAccount: String, labels: [String: String], locality: String, weight: UInt32,
       health: EndpointHealth, ports: [UInt16]
     ) {
-      (self.name, self.node, self.serviceAccount, self.labels) = (name, node, serviceAccount, labels)
-      (self.locality, self.weight, self.health, self.ports) = (locality, weight, health, ports)
+      self.name = name
+      self.node = node
+      self.serviceAccount = serviceAccount
+      self.labels = labels
+      self.locality = locality
+      self.weight = weight
+      self.health = health
+      self.ports = ports
     }
   }
 
   public init(namespace: String, name: String, ports: [Service.Port], workloads: [Workload]) {
-    (self.namespace, self.name, self.ports, self.workloads) = (namespace, name, ports, workloads)
+    self.namespace = namespace
+    self.name = name
+    self.ports = ports
+    self.workloads = workloads
   }
 
   /// `reviews.shop.svc.clusterset.local`

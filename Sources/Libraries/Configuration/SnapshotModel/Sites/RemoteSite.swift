@@ -20,8 +20,11 @@ public struct RemoteSite: Sendable, Hashable {
   public var isReachable: Bool
 
   public init(name: DNSLabel, trustDomain: String, relation: Relation, distance: Int, isReachable: Bool) {
-    (self.name, self.trustDomain, self.relation) = (name, trustDomain, relation)
-    (self.distance, self.isReachable) = (distance, isReachable)
+    self.name = name
+    self.trustDomain = trustDomain
+    self.relation = relation
+    self.distance = distance
+    self.isReachable = isReachable
   }
 
   public static func domain(ofGuest name: DNSLabel, at host: String) -> String { "\(name).guest.\(host)" }
@@ -33,7 +36,10 @@ public struct ImportedService: Sendable, Hashable {
   public var site: RemoteSite
   public var service: ExportedService
 
-  public init(_ service: ExportedService, from site: RemoteSite) { (self.service, self.site) = (service, site) }
+  public init(_ service: ExportedService, from site: RemoteSite) {
+    self.service = service
+    self.site = site
+  }
 }
 
 /// The way to a port of a workload of another site. A class, so that all other endpoints pay one word for it.
@@ -47,7 +53,9 @@ public final class SiteRoute: Sendable, Hashable {
   public let serverName: String
 
   public init(site: DNSLabel, node: NodeName, serverName: String) {
-    (self.site, self.node, self.serverName) = (site, node, serverName)
+    self.site = site
+    self.node = node
+    self.serverName = serverName
   }
 
   public static func == (a: SiteRoute, b: SiteRoute) -> Bool {

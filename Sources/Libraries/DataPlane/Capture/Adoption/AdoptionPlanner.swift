@@ -140,7 +140,9 @@ public struct AdoptionPlanner {
       return program
     }
     var program = program
-    (program.clients, program.dependents, program.datagramPorts) = (service.clients, service.dependents, service.datagramPorts)
+    program.clients = service.clients
+    program.dependents = service.dependents
+    program.datagramPorts = service.datagramPorts
     return program
   }
 

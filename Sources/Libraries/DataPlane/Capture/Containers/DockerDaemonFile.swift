@@ -4,7 +4,7 @@ import Primitives
 public struct DockerDaemonFile: Sendable {
   public static let path: String = "/etc/docker/daemon.json"
   public static let runtime: String = "mesh"
-  private static let limits: JSONValue.Limits = JSONValue.Limits(bytes: 1 << 20, depth: 32, values: 1 << 16)
+  private static let limits: JSONValue.Limits = .init(bytes: 1 << 20, depth: 32, values: 1 << 16)
 
   private var settings: [String: JSONValue]
 

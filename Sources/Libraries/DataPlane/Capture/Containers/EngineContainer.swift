@@ -103,8 +103,14 @@ public struct EngineContainer: Sendable, Codable {
     for binding in bindings where ["", "0.0.0.0", "::"].contains(binding.address) {
       if let outer = binding.outer, outer != 0 { published[outer] = binding.inner }
     }
-    (self.name, self.labels, self.process, self.condition) = (name, labels, process, condition)
-    (self.networkMode, self.runtime, self.stopSignal, self.published) = (networkMode, runtime, stopSignal, published)
+    self.name = name
+    self.labels = labels
+    self.process = process
+    self.condition = condition
+    self.networkMode = networkMode
+    self.runtime = runtime
+    self.stopSignal = stopSignal
+    self.published = published
     ports = bound.sorted() + Set(exposed).subtracting(bound).sorted()
   }
 

@@ -22,7 +22,8 @@ public struct NetworkNamespace: Sendable, Hashable {
 
   /// It belongs to a user namespace that a user other than root has made (ioctl_ns(2)).
   public var isRootless: Bool {
-    let (getUserNamespace, getOwner): (UInt, UInt) = (0xB701, 0xB704)
+    let getUserNamespace: UInt = 0xB701
+    let getOwner: UInt = 0xB704
     let network = open(path, O_RDONLY | O_CLOEXEC)
     let users = network < 0 ? -1 : ioctl(network, getUserNamespace)
     defer { for descriptor in [network, users] where descriptor >= 0 { close(descriptor) } }
@@ -46,7 +47,8 @@ public struct NetworkNamespace: Sendable, Hashable {
 
   /// A session with its packet filter. The calling thread enters the namespace to open it, and returns.
   func nftables() throws(CaptureError) -> Nftables {
-    let (own, other) = (open(Self.ownPath, O_RDONLY | O_CLOEXEC), open(path, O_RDONLY | O_CLOEXEC))
+    let own = open(Self.ownPath, O_RDONLY | O_CLOEXEC)
+    let other = open(path, O_RDONLY | O_CLOEXEC)
     defer { for descriptor in [own, other] where descriptor >= 0 { close(descriptor) } }
     let code = own < 0 || other < 0 ? -errno : cl_enter_network(other)
     guard code == 0 else { throw CaptureError("enter \(path)", code: -code) }

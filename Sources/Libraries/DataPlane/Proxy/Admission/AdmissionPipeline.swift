@@ -183,7 +183,8 @@ final class AdmissionPipeline {
       if subject.pipeline?.cursor.steps.contains(.callRecord) == true {
         subject.recordCall(atGateway: index, isRefused: refusal.isDenial)
       }
-      (ends.target, ends.service) = (nil, nil)
+      ends.target = nil
+      ends.service = nil
     case .workload: subject.inboundAdmission?.refuse(with: refusal)
     case .outbound, .route, .egress, nil: break
     }

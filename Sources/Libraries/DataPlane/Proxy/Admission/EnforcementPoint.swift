@@ -46,7 +46,8 @@ struct EnforcementPoint {
   func call(
     _ request: InboundRequest?, of subject: some AdmissionSubject, claims: VerifiedClaims?
   ) -> InboundCall<InboundRequest> {
-    let (caller, source) = (subject.downstream, subject.sourceLocal)
+    let caller = subject.downstream
+    let source = subject.sourceLocal
     switch kind {
     case .workload(let target): return subject.state.call(request, from: caller, source, to: target, of: state, claims)
     case .egress(let egress):
@@ -67,9 +68,13 @@ extension DecisionTrace.Place {
   init(_ point: EnforcementPoint, calledBy source: Int?) {
     self.init(localWorkload: point.localWorkload(calledBy: source) ?? -1, port: 0, isGateway: false, state: point.state)
     switch point.kind {
-    case .gateway(let index): (port, isGateway) = (state.snapshot.gateways[index].port, true)
+    case .gateway(let index):
+      port = state.snapshot.gateways[index].port
+      isGateway = true
     case .workload(let target): port = target.port
-    case .egress(let egress): (port, service) = (egress.port, egress.service)
+    case .egress(let egress):
+      port = egress.port
+      service = egress.service
     case .outbound(let called), .route(let called): port = called
     }
   }

@@ -75,7 +75,8 @@ struct InboundTargets: Sendable {
         named.append((Self.serverName(port.port, facts), target))
         if let services = workload.udpServices[port.port] {
           var datagrams = target.overUDP
-          (datagrams.service, datagrams.isAmbiguous) = (services.first, services.count > 1)
+          datagrams.service = services.first
+          datagrams.isAmbiguous = services.count > 1
           udp[Array(Endpoint.MeshRoute.udpPrefix.utf8) + Self.serverName(port.port, facts)] = datagrams
         }
         let place = target.cluster.flatMap { snapshot.inbound[$0].endpoints.first }

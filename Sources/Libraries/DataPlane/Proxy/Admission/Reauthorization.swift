@@ -76,7 +76,8 @@ enum Reauthorization {
     let same = service.flatMap { new.snapshot.index(ofService: $0, in: stream.state.snapshot) }
     guard let policies = new.policies[local]?.policies(forService: same) else { return nil }
     let before = target.isNew ? nil : stream.state.policies(at: target)
-    (target.isNew, target.localWorkload) = (true, local)
+    target.isNew = true
+    target.localWorkload = local
     return Passage(
       point: EnforcementPoint(.workload(target), in: new), policies: policies, before: before, request: stream.openRequest,
       claims: stream.pipeline?.workload.claims)

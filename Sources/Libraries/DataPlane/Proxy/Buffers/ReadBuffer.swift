@@ -92,7 +92,10 @@ struct ReadBufferPool {
   private let kept: Int
   private var free: [ReadBuffer] = []
 
-  init(bytes: Int, kept: Int) { (self.bytes, self.kept) = (bytes, kept) }
+  init(bytes: Int, kept: Int) {
+    self.bytes = bytes
+    self.kept = kept
+  }
 
   mutating func take() -> ReadBuffer { free.popLast() ?? ReadBuffer(capacity: bytes) }
 

@@ -16,7 +16,10 @@ public struct GatewayChallenge: Hashable, Sendable {
   ///   - isTLS: TLS-ALPN-01 instead of HTTP-01.
   ///   - namespace: only its gateways answer; nil: all.
   public init(isTLS: Bool, name: String, proof: String, namespace: String?) {
-    (self.isTLS, self.name, self.proof, self.namespace) = (isTLS, name, proof, namespace)
+    self.isTLS = isTLS
+    self.name = name
+    self.proof = proof
+    self.namespace = namespace
   }
 
   /// Of HTTP-01.

@@ -61,9 +61,13 @@ final class ConnectionManager: Sendable {
     firstLog: Int = 0
   ) {
     self.firstLog = firstLog
-    var (defaults, patches) = (mesh, Patches())
-    var (idle, streamIdle, head) = (options.idleTimeout, options.streamIdleTimeout, options.headerTimeout)
-    var (keepsRequestID, skipsForwardedFor) = (false, false)
+    var defaults = mesh
+    var patches = Patches()
+    var idle = options.idleTimeout
+    var streamIdle = options.streamIdleTimeout
+    var head = options.headerTimeout
+    var keepsRequestID = false
+    var skipsForwardedFor = false
     for setting in settings {
       switch setting {
       case .idleTimeout(let limit): idle = limit == .zero ? ProxyLimits.withoutTimeout : limit
@@ -80,10 +84,15 @@ final class ConnectionManager: Sendable {
     limits.headBytes = max(patches.headBytes ?? limits.headBytes, parsed?.headBytes ?? 0)
     limits.fields = max(patches.headerCount ?? limits.fields, parsed?.headerCount ?? 0)
     if parsed?.preservesCase == true { defaults.headers.preservesCase = true }
-    (self.defaults, self.limits, self.patches, isPatched) = (defaults, limits, patches, !settings.isEmpty)
+    self.defaults = defaults
+    self.limits = limits
+    self.patches = patches
+    isPatched = !settings.isEmpty
     idleTimeout = patches.connectionDuration == .zero ? idle : min(idle, patches.connectionDuration)
-    (streamIdleTimeout, headTimeout) = (streamIdle, head)
-    (self.keepsRequestID, self.skipsForwardedFor) = (keepsRequestID, skipsForwardedFor)
+    streamIdleTimeout = streamIdle
+    headTimeout = head
+    self.keepsRequestID = keepsRequestID
+    self.skipsForwardedFor = skipsForwardedFor
     forwardedHops = defaults.trustedProxies.flatMap { $0 > 0 ? $0 - (skipsForwardedFor ? 1 : 0) : nil }
     mayLackGatewayEntry = parsed?.gatewaySkipsForwardedFor == true
   }
@@ -95,7 +104,8 @@ final class ConnectionManager: Sendable {
   func http2Limits(isMesh: Bool) -> HTTP2Limits {
     var http2 = isMesh ? HTTP2Limits.mesh : HTTP2Limits()
     let usual = MessageLimits()
-    let (bytes, fields) = (limits.headBytes - usual.headBytes, limits.fields - usual.fields)
+    let bytes = limits.headBytes - usual.headBytes
+    let fields = limits.fields - usual.fields
     if isMesh {
       http2.message.headBytes += max(0, bytes) + max(0, fields) * 32
       http2.message.fields += max(0, fields)
@@ -121,7 +131,9 @@ extension ProxyDefaults {
     case .leavesOutDebug: headers.leavesOutDebug = true
     case .tellsPort: headers.tellsPort = true
     case .trustedHops(let hops): trustedProxies = hops
-    case .clientCertificate(let mode): (gatewayClientCertificate, headers.clientCertificate) = (mode, mode)
+    case .clientCertificate(let mode):
+      gatewayClientCertificate = mode
+      headers.clientCertificate = mode
     case .tellsCertificate: headers.certificateDetails.certificate = true
     case .tellsCertificateChain: headers.certificateDetails.chain = true
     default: break

@@ -57,7 +57,10 @@ extension ManagedRequest {
     let original = reply.body ?? Array(reply.answer.body.utf8)
     var body = mapper?.body ?? original
     mapper?.headers.filled(in: exchange).apply(to: &reply)
-    if let status = mapper?.status { (reply.answer.status, exchange.info.status) = (status, status) }
+    if let status = mapper?.status {
+      reply.answer.status = status
+      exchange.info.status = status
+    }
     let format = mapper?.format ?? manager.patches.replyFormat
     if let format { body = format.render(body: body, sentAs: sentType(of: format, in: reply), call) }
     // It becomes a header.
@@ -69,7 +72,7 @@ extension ManagedRequest {
   }
 
   private func sentType(of format: ReplyFormat, in reply: ProxyReply) -> String {
-    var headers: HeaderBlock = HeaderBlock()
+    var headers = HeaderBlock()
     headers.add(Names.contentType, Array(format.contentType.utf8))
     if reply.takesRouteChanges { exchange.applyResponseChanges(&headers) }
     return headers.contains(.contentType) ? String(decoding: headers.joined(.contentType), as: UTF8.self) : "text/plain"

@@ -37,7 +37,9 @@ final class ManagedRequest: TimerHandler {
 
   /// Those of the exchange's manager, on the route that the request has now.
   var ownFilters: RouteFilters {
-    let (worker, state, isTLS) = (exchange.worker, exchange.state, exchange.caller.isTLS)
+    let worker = exchange.worker
+    let state = exchange.state
+    let isTLS = exchange.caller.isTLS
     guard let target = exchange.peers.inbound else {
       return worker.servedRoutes.route(of: exchange, on: exchange.routing.plan.route)?.builtins ?? RouteFilters()
     }
@@ -111,7 +113,8 @@ final class ManagedRequest: TimerHandler {
     let filters = exchange.worker.servedRoutes.route(to: target, isTLS: true, in: state)?.builtins ?? RouteFilters()
     let request = exchange.managed ?? ManagedRequest(exchange)
     exchange.managed = request
-    (request.callee, request.hasBegunAttempt) = ((manager, target, filters), true)
+    request.callee = (manager, target, filters)
+    request.hasBegunAttempt = true
     request.isRefusedByCallee = true
     let rules = HeadRules(manager: manager, isSecondHop: true)
     if exchange.original.head == nil { exchange.original.head = Exchange.KeptHead(exchange.head) }
@@ -196,7 +199,8 @@ final class ManagedRequest: TimerHandler {
 
   /// Makes this request the last of a connection that has served long enough.
   private func limitConnection(by manager: ConnectionManager) {
-    let (duration, requests) = (manager.patches.connectionDuration, manager.patches.requestsPerConnection)
+    let duration = manager.patches.connectionDuration
+    let requests = manager.patches.requestsPerConnection
     guard duration > .zero || requests > 0, !exchange.caller.port.isMeshInbound else { return }
     let use = exchange.caller.use ?? ConnectionUse(since: exchange.now)
     exchange.caller.use = use

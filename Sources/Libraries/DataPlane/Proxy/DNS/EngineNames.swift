@@ -24,7 +24,9 @@ struct EngineNames {
       let server = server(), server.ip?.isLoopback == true,
       server.port == NameForwarder.port
     else { return nil }
-    (self.network, self.server, self.worker) = (network, server, worker)
+    self.network = network
+    self.server = server
+    self.worker = worker
   }
 
   /// - Parameters:

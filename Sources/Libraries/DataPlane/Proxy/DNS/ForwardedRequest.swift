@@ -20,7 +20,8 @@ final class ForwardedRequest: TimerHandler {
   private var declined: [UInt8]?
   /// A zone transfer has begun, and has as many messages as its server likes.
   private var isTransferring = false
-  private var (deadline, nextServer) = (TimerToken.none, TimerToken.none)
+  private var deadline = TimerToken.none
+  private var nextServer = TimerToken.none
 
   init(
     _ request: [UInt8], isDatagram: Bool, from network: PrivateNetwork?, _ worker: Worker, then: @escaping NameResponder.Send
@@ -73,7 +74,9 @@ final class ForwardedRequest: TimerHandler {
     }
     guard !isDatagram, kind == .axfr || kind == .ixfr else { return end(with: response) }
     for other in attempts where other !== attempt { other.close() }
-    (attempts, unasked, isTransferring) = ([attempt], [], true)
+    attempts = [attempt]
+    unasked = []
+    isTransferring = true
     cancel(&deadline)
     deadline = worker.loop.schedule(after: NameLimits.forwardedTimeout, self)
     then?(response, false)

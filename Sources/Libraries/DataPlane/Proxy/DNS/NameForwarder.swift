@@ -15,7 +15,8 @@ final class NameForwarder {
   let conntrack = ConntrackTable()
   /// By their numbers, which rise.
   private var pending: [UInt64: ForwardedRequest] = [:]
-  private var (oldest, next): (UInt64, UInt64) = (0, 0)
+  private var oldest: UInt64 = 0
+  private var next: UInt64 = 0
 
   func host(_ worker: Worker) -> Host {
     if let listed = worker.state.options.nameServers {

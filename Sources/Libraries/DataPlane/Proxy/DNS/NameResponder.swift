@@ -23,7 +23,9 @@ struct NameResponder {
   func answer(_ message: [UInt8], isDatagram: Bool, server: () -> SocketAddress?, _ send: @escaping Send) {
     let snapshot = worker.state.snapshot
     let local = worker.state.localWorkload(key: workload).map { snapshot.localWorkloads[$0] }
-    let (table, network, host) = (local?.outbound, local?.containerNetwork, worker.nameForwarder.host(worker))
+    let table = local?.outbound
+    let network = local?.containerNetwork
+    let host = worker.nameForwarder.host(worker)
     func forward(_ request: [UInt8], then: @escaping Send) {
       let chosen = server()
       // A container that calls the node's port itself would get the host's name servers.
@@ -79,7 +81,10 @@ struct NameTables {
 
   mutating func table(ofLocalWorkload local: Int, in state: ServingState) -> NameTable? {
     guard state.snapshot.localWorkloads.indices.contains(local) else { return nil }
-    if generation != state.generation { (generation, tables) = (state.generation, [:]) }
+    if generation != state.generation {
+      generation = state.generation
+      tables = [:]
+    }
     let index = state.snapshot.localWorkloads[local].outbound
     if let known = tables[index] { return known }
     guard state.snapshot.tcp.indices.contains(index) else { return nil }

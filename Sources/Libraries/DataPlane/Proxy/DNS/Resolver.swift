@@ -26,7 +26,7 @@ final class Resolver: Sendable {
   private let refreshSeconds = Atomic<Int64>(60)
   private let loop: EventLoop
   private let channel: LoopBound<DNSClient>
-  let hostFile: HostResolverFile = HostResolverFile()
+  let hostFile: HostResolverFile = .init()
 
   init(_ servers: DNSServers = .ofThisHost) throws(SystemError) {
     loop = try EventLoop(name: "mesh-resolver")

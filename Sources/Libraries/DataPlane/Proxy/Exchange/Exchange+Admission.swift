@@ -70,7 +70,8 @@ extension Exchange: RequestSubject {
   func refused(by refusal: Admission.Refusal, at point: EnforcementPoint.Kind) {
     // To a caller on this node the workload is one more upstream, whose response may be retried elsewhere.
     if case .workload = point, peers.inbound == nil {
-      let (status, isOverloaded) = (refusal.answer.status, refusal.answer.isOverloaded)
+      let status = refusal.answer.status
+      let isOverloaded = refusal.answer.isOverloaded
       let response =
         isGRPC
         ? AttemptResponse(status: 200, grpcStatus: LocalReply.grpcStatus(forHTTP: status), isOverloaded: isOverloaded)

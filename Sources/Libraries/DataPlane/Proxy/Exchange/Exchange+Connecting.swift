@@ -173,7 +173,9 @@ extension Exchange {
         return attemptFailed(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
       }
     }
-    let (policy, load, limits) = (cluster?.connectionPool, routing.clusterState?.load, inboundAdmission?.limits)
+    let policy = cluster?.connectionPool
+    let load = routing.clusterState?.load
+    let limits = inboundAdmission?.limits
     var written = (policy ?? limits?.pool)?.connectTimeout ?? snapshot.settings.connectTimeout
     // A caller on this node has a limit of its own, and the application may have a shorter one.
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }

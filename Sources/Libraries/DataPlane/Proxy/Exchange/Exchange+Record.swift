@@ -23,7 +23,10 @@ extension Exchange {
       inboundAdmission = nil
     }
     // Its connection may lie idle for long.
-    if body.place != nil { (body.replay, body.place) = ([], nil) }
+    if body.place != nil {
+      body.replay = []
+      body.place = nil
+    }
   }
 
   private func record() {

@@ -20,7 +20,8 @@ extension Exchange {
   }
 
   func route(at gateway: Int, claims: VerifiedClaims?) {
-    let (gateways, isHTTPS) = (snapshot.gateways, caller.isTLS)
+    let gateways = snapshot.gateways
+    let isHTTPS = caller.isTLS
     routing.plan = lending(&head) {
       Router.route($0, in: gateways, at: gateway, isHTTPS: isHTTPS, claims, random: &worker.random, facts: &routing.facts)
     }

@@ -83,11 +83,18 @@ extension Exchange {
     var grpcStatus: UInt8?
     switch outcome {
     case .notProcessed: return nil
-    case .connectFailed: (status, flags) = (503, .upstreamConnectionFailure)
-    case .reset, .nodeLost: (status, flags) = (503, .upstreamConnectionTermination)
-    case .perTryTimeout: (status, flags) = (0, .downstreamConnectionTermination)
+    case .connectFailed:
+      status = 503
+      flags = .upstreamConnectionFailure
+    case .reset, .nodeLost:
+      status = 503
+      flags = .upstreamConnectionTermination
+    case .perTryTimeout:
+      status = 0
+      flags = .downstreamConnectionTermination
     case .response(let response):
-      (status, flags) = (response.status, refusal)
+      status = response.status
+      flags = refusal
       grpcStatus = response.grpcStatus
     }
     return FinishedRequest(

@@ -98,7 +98,11 @@ final class Exchange {
     attempt = Attempt()
   }
 
-  private func use(_ new: ServingState) { (state, pipeline, manager) = (new, nil, new.manager(of: caller)) }
+  private func use(_ new: ServingState) {
+    state = new
+    pipeline = nil
+    manager = new.manager(of: caller)
+  }
 
   /// The filters that bodies pass: none after a switch of protocols.
   @inline(__always) var bodyFilters: ExchangeFilters? { filters == nil || phase == .tunnel ? nil : filters }

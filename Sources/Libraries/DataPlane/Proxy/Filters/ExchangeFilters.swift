@@ -154,7 +154,8 @@ final class ExchangeFilters: FilterChainOwner {
 
   private func releaseHead() {
     chain.request.output.hasHead = false
-    let (state, port) = (exchange.state, exchange.caller.port)
+    let state = exchange.state
+    let port = exchange.caller.port
     guard let headers = chain.request.headers,
       headers.apply(to: &exchange.head, state.requestOptions(at: port, by: exchange.manager))
     else {

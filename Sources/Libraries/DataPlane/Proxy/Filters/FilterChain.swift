@@ -65,8 +65,12 @@ final class FilterChain: TurnHandler {
 
   /// The stream as it is now, for a filter whose last callbacks run later.
   private init(remainsOf chain: FilterChain) {
-    (loop, isNetwork, startNanoseconds) = (chain.loop, chain.isNetwork, chain.startNanoseconds)
-    (request, response, properties) = (chain.request, chain.response, chain.properties)
+    loop = chain.loop
+    isNetwork = chain.isNetwork
+    startNanoseconds = chain.startNanoseconds
+    request = chain.request
+    response = chain.response
+    properties = chain.properties
     lastAttributes = chain.attributes.map(RecordedAttributes.init)
   }
 
@@ -99,7 +103,8 @@ final class FilterChain: TurnHandler {
     guard let index = filters.firstIndex(where: { $0 === old }) else { return }
     new[.request].arrived = old[.request].held
     new[.request].arrived.append(old[.request].arrived)
-    (new.chain, new.isInbound) = (self, old.isInbound)
+    new.chain = self
+    new.isInbound = old.isInbound
     filters[index] = new
     close(old)
     wake()
@@ -108,7 +113,12 @@ final class FilterChain: TurnHandler {
   var isMarked: Bool { mark != nil }
 
   /// The filters that are appended from now on belong to one try.
-  func setMark() { if mark == nil { (mark, recorded) = (filters.count, MessageParts()) } }
+  func setMark() {
+    if mark == nil {
+      mark = filters.count
+      recorded = MessageParts()
+    }
+  }
 
   /// Removes those filters, and makes their input the request's output. False when it was too long to keep.
   func rollBack() -> Bool {

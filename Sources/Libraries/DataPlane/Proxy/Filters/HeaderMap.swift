@@ -36,14 +36,20 @@ final class HeaderMap {
   /// Of a response to a client of HTTP/1.
   var reasonPhrase: [UInt8]?
 
-  init(_ block: HeaderBlock = HeaderBlock()) { (self.block, startLine) = (block, .none) }
+  init(_ block: HeaderBlock = HeaderBlock()) {
+    self.block = block
+    startLine = .none
+  }
 
   init(_ head: RequestHead) {
     block = head.headers
     startLine = .request(authority: head.authority, path: head.target, method: head.methodName, scheme: head.scheme)
   }
 
-  init(_ head: ResponseHead) { (block, startLine) = (head.headers, .response(status: head.status)) }
+  init(_ head: ResponseHead) {
+    block = head.headers
+    startLine = .response(status: head.status)
+  }
 
   var count: Int {
     let pseudoCount =

@@ -20,7 +20,11 @@ final class SelectedFilter: Sendable {
   let phase: FilterPhase
   let action: Action
 
-  init(_ id: String, _ phase: FilterPhase, _ action: Action) { (self.id, self.phase, self.action) = (id, phase, action) }
+  init(_ id: String, _ phase: FilterPhase, _ action: Action) {
+    self.id = id
+    self.phase = phase
+    self.action = action
+  }
 
   var isCode: Bool { if case .code = action { true } else { false } }
 
@@ -45,7 +49,9 @@ struct SelectedFilters {
   init() {}
 
   init(_ patches: ServedRoute) {
-    (entries, self.patches, isInbound) = (patches.filters, patches, patches.route.site.context == .inbound)
+    entries = patches.filters
+    self.patches = patches
+    isInbound = patches.route.site.context == .inbound
   }
 
   /// Selects the filters of the receiving workload, but for those of patches.

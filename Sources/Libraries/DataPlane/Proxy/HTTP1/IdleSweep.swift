@@ -47,6 +47,7 @@ final class IdleSweep: TimerHandler {
 
   private func sweep() {
     for slot in watched.indices.reversed() where watched[slot].shrink(ifIdleSince: lastSweep) { forget(watched[slot]) }
-    (lastSweep, acceptedSinceSweep) = (loop.now, 0)
+    lastSweep = loop.now
+    acceptedSinceSweep = 0
   }
 }

@@ -22,7 +22,8 @@ struct BulkMeter: Sendable {
 
   private mutating func step(at now: Instant) -> Bool {
     if lastStep.map({ now - $0 > Self.interval }) ?? true { firstStep = now }
-    (bytes, lastStep) = (0, now)
+    bytes = 0
+    lastStep = now
     return now - firstStep >= Self.durationMin
   }
 }

@@ -26,7 +26,10 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     manager = worker.state.manager(of: caller)
     let options = worker.state.requestOptions(at: caller.port, by: manager)
     var limits: HTTP2Limits = manager.http2Limits(isMesh: caller.port.isMeshInbound)
-    if caller.peer?.isForeign == true { (limits.streamWindow, limits.limitsFlight) = (ProxyLimits.streamWindowOfSite, true) }
+    if caller.peer?.isForeign == true {
+      limits.streamWindow = ProxyLimits.streamWindowOfSite
+      limits.limitsFlight = true
+    }
     session = HTTP2Session(.server, limits: limits, options: options)
     idleSince = worker.loop.now
   }

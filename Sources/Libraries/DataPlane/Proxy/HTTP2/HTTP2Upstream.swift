@@ -33,7 +33,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var interims = 0
 
   private var failure: UpstreamFailure?
-  private var meter: BulkMeter = BulkMeter()
+  private var meter: BulkMeter = .init()
   /// Counts the requests it has carried.
   private var use: UInt64 = 0
 

@@ -44,7 +44,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var touched: [any UpstreamObserver] = []
 
   private var timer = TimerToken.none
-  private(set) var timeout: ConnectTimeout = ConnectTimeout(.zero)
+  private(set) var timeout: ConnectTimeout = .init(.zero)
   private var idleSince: Instant
   private let openedAt: Instant
   private var silence: SilenceWatch
@@ -82,7 +82,10 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.security == .mesh
     var limits: HTTP2Limits = isMesh ? .mesh : HTTP2Limits()
-    if route != nil { (limits.streamWindow, limits.limitsFlight) = (ProxyLimits.streamWindowOfSite, true) }
+    if route != nil {
+      limits.streamWindow = ProxyLimits.streamWindowOfSite
+      limits.limitsFlight = true
+    }
     session = HTTP2Session(.client, limits: limits)
     openedAt = worker.loop.now
     silence = SilenceWatch(of: route != nil ? .site : isMesh ? .node : .application, keepAlive: terms.keepAlive, at: openedAt)

@@ -48,7 +48,10 @@ struct HTTP2UpstreamPool {
   var all: [HTTP2UpstreamConnection] { connections.values.flatMap { $0 } + retired.values }
 
   mutating func removeAll() -> [HTTP2UpstreamConnection] {
-    defer { (connections, retired) = ([:], [:]) }
+    defer {
+      connections = [:]
+      retired = [:]
+    }
     return all
   }
 }

@@ -36,7 +36,9 @@ struct SilenceWatch: Sendable {
   private var isWatching: Bool = false
 
   init(of peer: Peer, keepAlive: HTTP2KeepAlive?, at now: Instant) {
-    (self.peer, self.keepAlive, heardAt) = (peer, keepAlive, now)
+    self.peer = peer
+    self.keepAlive = keepAlive
+    heardAt = now
     usual =
       switch peer {
       case .application: HTTP2KeepAlive(interval: ProxyLimits.silenceBeforePing, timeout: ProxyLimits.pingTime)
@@ -45,7 +47,10 @@ struct SilenceWatch: Sendable {
       }
   }
 
-  @inline(__always) mutating func hear(at now: Instant) { (heardAt, ping) = (now, nil) }
+  @inline(__always) mutating func hear(at now: Instant) {
+    heardAt = now
+    ping = nil
+  }
 
   /// Whether a new request makes it necessary to `look` now.
   @inline(__always) func needsLook(at now: Instant) -> Bool {
@@ -63,7 +68,8 @@ struct SilenceWatch: Sendable {
   /// - Parameter isAwaited: somebody waits for the peer.
   mutating func look(at now: Instant, for cause: Cause, isAwaited: Bool) -> (sendsPing: Bool, again: Duration?) {
     let isUsual = isAwaited && peer != .application && keepAlive == nil
-    let (silence, wasAsking) = (now - heardAt, ping != nil)
+    let silence = now - heardAt
+    let wasAsking = ping != nil
     if cause == .news, isAwaited {
       let sentAt = ping?.sentAt ?? now
       let deadline = max(heardAt + usual.interval, sentAt) + ProxyLimits.pingTimeAfterNews

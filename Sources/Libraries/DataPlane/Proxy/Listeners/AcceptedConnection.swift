@@ -111,7 +111,9 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private func serve(_ purpose: MeshPortPurpose) {
     switch purpose {
     case .workload(let name): chosenEndpoint = name
-    case .workloadForSite(let name, let domain): (chosenEndpoint, siteDomain) = (name, domain)
+    case .workloadForSite(let name, let domain):
+      chosenEndpoint = name
+      siteDomain = domain
     case .reflection: return reflect()
     case .border:
       guard let crossing = state.foreign?.crossing else { return close() }

@@ -19,10 +19,14 @@ final class ConnectionBalancer: Sendable {
     guard counts.count > 1 else { return own }
     let mine = counts[own].open.load(ordering: .relaxed)
     guard mine > 0 else { return own }
-    var (chosen, fewest) = (own, mine)
+    var chosen = own
+    var fewest = mine
     for index in counts.indices {
       let open = counts[index].open.load(ordering: .relaxed)
-      if open < fewest { (chosen, fewest) = (index, open) }
+      if open < fewest {
+        chosen = index
+        fewest = open
+      }
     }
     return mine - fewest > mine / 8 ? chosen : own
   }

@@ -33,5 +33,8 @@ final class DownstreamCache {
   private(set) lazy var addressText = address.description
   private(set) lazy var localAddressText = localAddress.description
 
-  init(_ caller: DownstreamConnectionInfo) { (address, localAddress) = (caller.address, caller.localAddress) }
+  init(_ caller: DownstreamConnectionInfo) {
+    address = caller.address
+    localAddress = caller.localAddress
+  }
 }

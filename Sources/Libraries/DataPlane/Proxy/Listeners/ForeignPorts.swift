@@ -31,7 +31,9 @@ public final class ForeignPorts: Sendable {
   ///   - report: hears the addresses of other programs whenever they change.
   public func configure(wait: Duration, remembered: Set<SocketAddress>, at now: Instant, report: @escaping Report) {
     state.withLock { state in
-      (state.wait, state.report, state.reported) = (wait, report, remembered)
+      state.wait = wait
+      state.report = report
+      state.reported = remembered
       for address in remembered { state.taken[address] = now }
     }
   }

@@ -226,7 +226,10 @@ extension GatewayPort {
     if listener.role.isTLS, listener.role.terminated == nil { hasPassthrough = true }
     if listener.expectsProxyProtocol { expectsProxyProtocol = true }
     for setting in listener.settings {
-      if case .proxyProtocol(let isOptional) = setting { (expectsProxyProtocol, admitsWithoutProxyHeader) = (true, isOptional) }
+      if case .proxyProtocol(let isOptional) = setting {
+        expectsProxyProtocol = true
+        admitsWithoutProxyHeader = isOptional
+      }
       if case .keepAlive(let probes) = setting { keepAlive = probes }
     }
     if case .http = listener.role { isPlainHTTP = !expectsProxyProtocol }

@@ -155,7 +155,9 @@ final class ListeningPort: EventHandler, TimerHandler {
     // Counted at once, so that the next to be accepted sees it.
     balance.began(on: chosen)
     let descriptor = client.release()
-    let (listener, balance, home) = (listener, balance, LoopBound((self, worker), on: worker.loop))
+    let listener = listener
+    let balance = balance
+    let home = LoopBound((self, worker), on: worker.loop)
     other.loop.post {
       balance.ended(on: chosen)
       let client = Socket(adopting: descriptor)

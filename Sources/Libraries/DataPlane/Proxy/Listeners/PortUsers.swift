@@ -10,7 +10,10 @@ public struct PortUsers: Sendable {
     /// Packet rules keep other processes from its egress listeners, whatever their user, but not from Unix sockets.
     let isCaptured: Bool
 
-    public init(users: Set<uid_t>?, isCaptured: Bool) { (self.users, self.isCaptured) = (users, isCaptured) }
+    public init(users: Set<uid_t>?, isCaptured: Bool) {
+      self.users = users
+      self.isCaptured = isCaptured
+    }
   }
 
   /// By `WorkloadFacts.key`. The ports of a workload that is missing admit nobody.
@@ -18,7 +21,8 @@ public struct PortUsers: Sendable {
   let denied: DeniedAct.Report
 
   public init(_ workloads: [String: Workload], denied: @escaping DeniedAct.Report) {
-    (self.workloads, self.denied) = (workloads, denied)
+    self.workloads = workloads
+    self.denied = denied
   }
 
   /// nil where the user is not asked for.

@@ -17,7 +17,10 @@ struct IntendedServices {
   }
 
   private mutating func service(_ name: String, in state: ServingState, host: (String) -> String?) -> Int? {
-    if generation != state.generation { (generation, byName) = (state.generation, [:]) }
+    if generation != state.generation {
+      generation = state.generation
+      byName = [:]
+    }
     if let known = byName[name] { return known }
     let found = host(name).flatMap { host in state.snapshot.firstService { $0.host == host } }
     byName[name] = .some(found)

@@ -24,7 +24,7 @@ final class OverloadManager: Sendable {
   private let connections = Atomic<Int>(0)
   private let limits: Mutex<OverloadLimits>
   private let connectionsMax: Atomic<Int>
-  let files: FileBudget = FileBudget()
+  let files: FileBudget = .init()
   private let bySource = Mutex<[IPAddress: Int]>([:])
 
   init(_ limits: OverloadLimits) {

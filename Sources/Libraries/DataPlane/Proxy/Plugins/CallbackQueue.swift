@@ -18,7 +18,10 @@ final class CallbackQueue: TurnHandler {
   /// The thread's CPU time at the start of this slice; nil in a callback's first, which is spared the system call.
   private var sliceBegan: Duration?
 
-  init(_ fibers: Fibers, label: CrashLabel) { (self.fibers, self.label) = (fibers, label) }
+  init(_ fibers: Fibers, label: CrashLabel) {
+    self.fibers = fibers
+    self.label = label
+  }
 
   /// Begins the job at once, unless others come before it.
   func run(_ job: @escaping () -> Void) { if isBusy || !waiting.isEmpty { waiting.append(job) } else { begin(job) } }
@@ -34,7 +37,8 @@ final class CallbackQueue: TurnHandler {
   }
 
   private func begin(_ job: (() -> Void)?) {
-    (isBusy, first) = (true, job)
+    isBusy = true
+    first = job
     fibers.work(for: self)
   }
 
@@ -61,7 +65,10 @@ final class CallbackQueue: TurnHandler {
   }
 
   /// Sets the CPU time for the callback that follows.
-  func allow(_ time: Duration) { (timeLeft, sliceBegan) = (time, nil) }
+  func allow(_ time: Duration) {
+    timeLeft = time
+    sliceBegan = nil
+  }
 
   /// For a callback whose slice has ended. Returns when it has the next; false when its time is used up.
   func awaitSlice() -> Bool {

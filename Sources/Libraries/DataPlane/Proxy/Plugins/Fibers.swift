@@ -36,7 +36,8 @@ final class Fibers: TimerHandler {
   /// Returns when the queue's work is done, or has paused.
   func work(for queue: CallbackQueue) {
     guard let fiber = spare.take() ?? Fiber() else { return queue.work() }
-    (fiber.queue, fiber.label) = (queue, queue.label)
+    fiber.queue = queue
+    fiber.label = queue.label
     enter(fiber)
   }
 

@@ -21,7 +21,8 @@ final class FilterInstance {
     private let hash: Int
 
     init(workload: String, filter: String) {
-      (self.workload, self.filter) = (workload, filter)
+      self.workload = workload
+      self.filter = filter
       hash = [workload, filter].hashValue
     }
 
@@ -77,7 +78,10 @@ final class FilterInstance {
 
   func update(_ new: ExtensionFilter) {
     if new != definition {
-      (definition, isOutdated, reloadBackoff, lastFailure) = (new, true, FilterLimits.reloadBackoff, nil)
+      definition = new
+      isOutdated = true
+      reloadBackoff = FilterLimits.reloadBackoff
+      lastFailure = nil
       if case .running = state {} else { state = .loading }
     }
     if isOutdated { start() }

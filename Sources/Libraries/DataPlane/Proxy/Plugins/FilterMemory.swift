@@ -21,7 +21,8 @@ final class MemoryCharge {
   private(set) var refusal: String?
 
   init(in namespace: String, on worker: Worker) {
-    (self.namespace, self.worker) = (namespace, worker)
+    self.namespace = namespace
+    self.worker = worker
     memory = worker.filters.stores.memory(of: namespace)
   }
 

@@ -28,7 +28,8 @@ struct FilterValues {
   private let claims: VerifiedClaims?
 
   init(_ exchange: Exchange, isOfServer: Bool) {
-    let (workloads, index) = (exchange.snapshot.workloads, isOfServer ? exchange.peers.destination : exchange.peers.source)
+    let workloads = exchange.snapshot.workloads
+    let index = isOfServer ? exchange.peers.destination : exchange.peers.source
     workload = index.flatMap { workloads.indices.contains($0) ? workloads[$0].key : nil }
     properties = exchange.filters?.properties ?? exchange.info.notes?.properties
     claims = isOfServer ? exchange.pipeline?.workload.claims : exchange.pipeline?.gateway.claims

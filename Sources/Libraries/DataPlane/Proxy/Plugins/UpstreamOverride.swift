@@ -14,7 +14,9 @@ struct UpstreamOverride {
   init?(_ text: String, isStrict: Bool) {
     let whole = try? SocketAddress(parsing: text)
     guard let address = whole?.ip ?? IPAddress(text) else { return nil }
-    (self.address, port, self.isStrict) = (address, whole?.port, isStrict)
+    self.address = address
+    port = whole?.port
+    self.isStrict = isStrict
   }
 
   func apply(to request: inout PickRequest, among endpoints: [Endpoint]) {

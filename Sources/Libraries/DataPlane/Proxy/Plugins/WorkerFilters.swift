@@ -30,7 +30,8 @@ final class WorkerFilters: TurnHandler {
     for (local, filters) in (state.filters?.byWorkload ?? []).enumerated() {
       let facts = state.snapshot.workloads[state.snapshot.localWorkloads[local].workload]
       for entry in filters {
-        let (binding, key) = (entry.binding, entry.key)
+        let binding = entry.binding
+        let key = entry.key
         let instance = old.removeValue(forKey: key) ?? FilterInstance(key, binding.filter, of: facts, on: worker)
         instances[key] = instance
         instance.update(binding.filter)

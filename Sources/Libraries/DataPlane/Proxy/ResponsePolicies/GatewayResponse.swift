@@ -70,7 +70,7 @@ final class GatewayResponse: TimerHandler {
     let isUpstreams = exchange.info.details == "via_upstream"
     guard let rule = rule(for: response, isLocal: !isUpstreams || isAnsweredByMesh), case .page(let page) = rule.action
     else { return }
-    let values: ExchangeValues = ExchangeValues(exchange: exchange, response: response.headers, readers: .client)
+    let values = ExchangeValues(exchange: exchange, response: response.headers, readers: .client)
     let headers: HeaderOperations = page.headers.filled(in: exchange, response: response.headers)
     var sent: ResponseHead = response
     page.announce(length: 1, in: &sent)

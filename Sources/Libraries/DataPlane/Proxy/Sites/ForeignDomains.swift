@@ -28,7 +28,9 @@ public struct SitePaths: Sendable {
   let nodes: Set<NodeName>
 
   public init(number: UInt64, borders: [NodeName], nodes: Set<NodeName>) {
-    (self.number, self.borders, self.nodes) = (number, borders, nodes)
+    self.number = number
+    self.borders = borders
+    self.nodes = nodes
   }
 }
 
@@ -43,7 +45,10 @@ public final class ForeignDomains: Sendable {
   public init(
     trust: [String: TrustBundle], siteNames: [String: DNSLabel], paths: [DNSLabel: SitePaths], crossing: any SiteCrossing
   ) {
-    (self.trust, self.siteNames, self.paths, self.crossing) = (trust, siteNames, paths, crossing)
+    self.trust = trust
+    self.siteNames = siteNames
+    self.paths = paths
+    self.crossing = crossing
   }
 
   /// The name of the identity's site, or its trust domain where that is no site; nil for this site.

@@ -7,7 +7,10 @@ public struct ConnectionEndings: Sendable, Hashable, Codable {
     /// The name of the service whose check fails; nil for all.
     public let service: String?
 
-    public init(_ endpoint: UInt64, service: String?) { (self.endpoint, self.service) = (endpoint, service) }
+    public init(_ endpoint: UInt64, service: String?) {
+      self.endpoint = endpoint
+      self.service = service
+    }
   }
 
   public var down: Set<DownEndpoint> = []

@@ -22,7 +22,7 @@ public struct ProxyState: Sendable {
   public var portUsers: PortUsers?
   /// By team, the bytes that its plug-ins and scripts may use together.
   public var filterMemoryShares: [String: Int] = [:]
-  public var endings: ConnectionEndings = ConnectionEndings()
+  public var endings: ConnectionEndings = .init()
 
   public init(
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),

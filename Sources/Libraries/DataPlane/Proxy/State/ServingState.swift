@@ -100,7 +100,9 @@ final class ServingState: Sendable {
     tracers = LocalTracers.of(state.snapshot)
     traces = !tracers.isEmpty
     options = state.options
-    (portUsers, endings, filterMemoryShares) = (state.portUsers, state.endings, state.filterMemoryShares)
+    portUsers = state.portUsers
+    endings = state.endings
+    filterMemoryShares = state.filterMemoryShares
     managers = ManagerTable(state.snapshot, state.options)
     usualManager = ConnectionManager([], of: state.snapshot.settings.proxy, state.options)
     scopedLogs = ScopedLogs.of(state.snapshot, adding: managers?.logs ?? [], state.options.openLog, after: old?.scopedLogs)
@@ -108,7 +110,8 @@ final class ServingState: Sendable {
     asksForPast =
       state.options.logsAskForPast || scopedLogs?.asksForPast ?? false
       || state.snapshot.localWorkloads.contains { $0.telemetry?.labelsAskForPast ?? false }
-    (knownNodes, foreign) = (state.identities.nodes, state.identities.foreign)
+    knownNodes = state.identities.nodes
+    foreign = state.identities.foreign
     challenges = ChallengeAnswers(state.challenges, for: state.snapshot, after: old?.challenges)
     hasExposedHosts = state.snapshot.gateways.contains { $0.exposedHosts != nil }
     self.generation = generation

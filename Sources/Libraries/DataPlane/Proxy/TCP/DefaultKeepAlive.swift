@@ -5,7 +5,8 @@ import Glibc
 enum DefaultKeepAlive {
   /// False for a socket that has keepalives already, and stays as it is.
   @discardableResult static func start(on descriptor: Int32, after seconds: Int32, interval: Int32) -> Bool {
-    var (isOn, size) = (Int32(0), socklen_t(MemoryLayout<Int32>.size))
+    var isOn = Int32(0)
+    var size = socklen_t(MemoryLayout<Int32>.size)
     guard getsockopt(descriptor, SOL_SOCKET, SO_KEEPALIVE, &isOn, &size) == 0, isOn == 0 else { return false }
     return cl_set_keep_alive(descriptor, seconds, interval, 0) >= 0
   }

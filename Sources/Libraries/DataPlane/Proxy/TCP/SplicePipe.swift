@@ -10,9 +10,11 @@ final class SplicePipe {
 
   /// Nil when the process is out of descriptors.
   init?(within files: FileBudget) {
-    var (reads, writes): (Int32, Int32) = (-1, -1)
+    var reads: Int32 = -1
+    var writes: Int32 = -1
     guard cl_splice_pipe(&reads, &writes, Int32(ProxyLimits.splicePipeBytes)) == 0 else { return nil }
-    (readSide, writeSide) = (reads, writes)
+    readSide = reads
+    writeSide = writes
     guard files.admits(writes) else { return nil }
   }
 

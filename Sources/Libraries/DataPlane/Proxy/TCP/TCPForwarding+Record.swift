@@ -24,9 +24,11 @@ extension TCPForwarding {
 
   /// Counts what has moved since the last report.
   func report() {
-    let (up, down) = (bytesFromClient, bytesFromServer)
+    let up = bytesFromClient
+    let down = bytesFromServer
     count(sent: down &- reportedDown, received: up &- reportedUp)
-    (reportedUp, reportedDown) = (up, down)
+    reportedUp = up
+    reportedDown = down
   }
 
   func count(opened: UInt64 = 0, closed: UInt64 = 0, sent: UInt64 = 0, received: UInt64 = 0) {

@@ -68,20 +68,34 @@ struct TunnelRefusal {
   init(_ refusal: TCPForwarding.Refusal, of target: [UInt8], after failure: ProxyError.ConnectFailure?) {
     let reason: String
     switch refusal {
-    case .denied, .deniedUnlessHTTP: (status, details, reason) = (401, "rbac_access_denied", "access denied")
-    case .noRoute: (status, details, reason) = (404, "route_not_found", "the mesh has no service of this name and port")
+    case .denied, .deniedUnlessHTTP:
+      status = 401
+      details = "rbac_access_denied"
+      reason = "access denied"
+    case .noRoute:
+      status = 404
+      details = "route_not_found"
+      reason = "the mesh has no service of this name and port"
     case .noCluster:
-      (status, details, reason) = (503, "cluster_not_found", "the rule for it leads to a destination that does not exist")
+      status = 503
+      details = "cluster_not_found"
+      reason = "the rule for it leads to a destination that does not exist"
     case .blackHole:
-      (status, details, reason) = (
-        502, "direct_response", "no service of the mesh, and outboundTrafficPolicy lets nobody call others"
-      )
-    case .noEndpoint: (status, details, reason) = (503, "no_healthy_upstream", LocalReply(.noHealthyUpstream).body)
-    case .overflow: (status, details, reason) = (503, "overflow", LocalReply(.overflow).body)
+      status = 502
+      details = "direct_response"
+      reason = "no service of the mesh, and outboundTrafficPolicy lets nobody call others"
+    case .noEndpoint:
+      status = 503
+      details = "no_healthy_upstream"
+      reason = LocalReply(.noHealthyUpstream).body
+    case .overflow:
+      status = 503
+      details = "overflow"
+      reason = LocalReply(.overflow).body
     case .connectFailed:
-      (status, details, reason) = (
-        503, "remote_connection_failure", LocalReply(.connectFailed(failure ?? .unreachable)).body
-      )
+      status = 503
+      details = "remote_connection_failure"
+      reason = LocalReply(.connectFailed(failure ?? .unreachable)).body
     }
     text = "\(String(decoding: target, as: UTF8.self)): \(reason)\n"
   }

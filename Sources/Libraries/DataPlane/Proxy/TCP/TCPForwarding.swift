@@ -167,7 +167,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       plan = TCPRouter.route(routeInput.request, in: table, fallback: fallback, random: &worker.random)
       // The address of a service without workloads is no server outside the mesh.
       if case .passthrough = plan, let host = snapshot.names.unclaimedHost(at: routeInput.request.address) {
-        (routeInput.request.host, plan) = (Array(host.utf8), .noRoute)
+        routeInput.request.host = Array(host.utf8)
+        plan = .noRoute
       }
       if plan?.isForStranger == true, unexportedService != nil { plan = .noRoute }
     }
@@ -195,7 +196,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   /// After a wait for an endpoint, as if nothing had been tried.
   func beginAgain() {
-    (attempts, tried) = (0, [])
+    attempts = 0
+    tried = []
     beginAttempt()
   }
 

@@ -25,7 +25,8 @@ enum ConnectUDP {
     ]
     if let source { lines.append("x-mesh-source: \(String(decoding: source, as: UTF8.self))") }
     let text = Array((lines.joined(separator: "\r\n") + "\r\n\r\n").utf8)
-    var (parser, head) = (RequestParser(), RequestHead())
+    var parser = RequestParser()
+    var head = RequestHead()
     guard (try? parser.parse(text.span, from: 0, into: &head)) != nil else { return nil }
     head.headers.removeHopByHop(keepingUpgrade: true)
     head.setScheme(secure: true)
@@ -34,7 +35,8 @@ enum ConnectUDP {
 
   /// Takes a request of a connection whose server name is that of a UDP port. The name alone chooses where datagrams go.
   static func accept(_ exchange: Exchange, to target: InboundTarget, from source: WorkloadIndex?) {
-    let (head, snapshot) = (exchange.head, exchange.snapshot)
+    let head = exchange.head
+    let snapshot = exchange.snapshot
     var port = target
     let workload = snapshot.localWorkloads[port.localWorkload]
     let asked = head.headers.text(head.path).split(separator: "/")
@@ -49,7 +51,8 @@ enum ConnectUDP {
     if let named = head.headers.value(.meshService).flatMap({ exchange.state.sharedServices[head.headers.copy($0)] }),
       workload.udpServices[port.port]?.contains(named) == true
     {
-      (port.service, port.isAmbiguous) = (named, false)
+      port.service = named
+      port.isAmbiguous = false
     }
     exchange.phase = .tunnel
     let stream = TunnelEnd(exchange, client)
@@ -68,7 +71,9 @@ extension InboundTarget {
   /// The UDP port of the same number. Limits and redirections of connections do not hold there.
   var overUDP: InboundTarget {
     var target = self
-    (target.cluster, target.protocol, target.declared) = (nil, .tcp, .tcp)
+    target.cluster = nil
+    target.protocol = .tcp
+    target.declared = .tcp
     return target
   }
 }

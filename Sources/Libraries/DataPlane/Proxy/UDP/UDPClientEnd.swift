@@ -56,7 +56,10 @@ final class UDPClientEnd: DatagramEnd {
     observer?.endReady(self)
   }
 
-  func accept() { (isAccepted, early) = (true, 0) }
+  func accept() {
+    isAccepted = true
+    early = 0
+  }
 
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     guard !waiting.isEmpty else { return hasEnded ? .endOfStream : .wouldBlock }

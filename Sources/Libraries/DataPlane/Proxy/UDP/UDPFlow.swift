@@ -51,7 +51,8 @@ final class UDPFlow: TimerHandler {
     var routeInput = routeInput
     routeInput.flow = self
     let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: worker)
-    (self.forwarding, client) = (forwarding, end as? UDPClientEnd)
+    self.forwarding = forwarding
+    client = end as? UDPClientEnd
     wake(at: lastMoved + idleLimit)
     forwarding.open()
   }
@@ -116,7 +117,8 @@ final class UDPFlow: TimerHandler {
     // Of a stream that was relayed, only the datagram that found the port closed is known to be lost.
     tally.drop(reason, max(1, client?.discard() ?? 0))
     guard isAtGateway, !ended.wasOpened || reason == .denied else { return close() }
-    (phase, refusal) = (.refused, reason)
+    phase = .refused
+    refusal = reason
     wake(at: worker.loop.now + UDPLimits.refusalKept)
   }
 

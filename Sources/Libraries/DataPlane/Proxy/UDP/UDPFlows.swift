@@ -53,7 +53,8 @@ final class UDPFlows {
   private func unlink(_ flow: UDPFlow) {
     if let older = flow.older { older.newer = flow.newer } else { oldest = flow.newer }
     if let newer = flow.newer { newer.older = flow.older } else { newest = flow.older }
-    (flow.older, flow.newer) = (nil, nil)
+    flow.older = nil
+    flow.newer = nil
   }
 
   /// Whether a datagram to this address would come back to a gateway of this node, for ever.

@@ -26,7 +26,10 @@ final class UDPServerEnd: DatagramEnd, EventHandler, TimerHandler {
     let socket = try worker.shedder.budgeted(Socket.datagrams(to: address))
     let descriptor = socket.descriptor
     self.socket = consume socket
-    (self.flow, self.address, self.worker, connecting) = (flow, address, worker, observer)
+    self.flow = flow
+    self.address = address
+    self.worker = worker
+    connecting = observer
     registration = try worker.loop.register(descriptor, self)
   }
 
@@ -89,7 +92,8 @@ final class UDPServerEnd: DatagramEnd, EventHandler, TimerHandler {
   }
 
   func close(abortively: Bool) {
-    (observer, connecting) = (nil, nil)
+    observer = nil
+    connecting = nil
     if let registration { worker.loop.deregister(registration) }
     registration = nil
     socket = nil

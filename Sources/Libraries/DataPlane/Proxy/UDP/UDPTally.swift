@@ -11,7 +11,10 @@ final class UDPTally {
     private(set) var datagrams: UInt64 = 0
     private(set) var bytes: UInt64 = 0
 
-    mutating func add(_ count: Int) { (datagrams, bytes) = (datagrams + 1, bytes + UInt64(count)) }
+    mutating func add(_ count: Int) {
+      datagrams += 1
+      bytes = bytes + UInt64(count)
+    }
   }
 
   enum Drop: String, CaseIterable {

@@ -25,7 +25,8 @@ struct EndpointAddress {
     let text = address.description
     key = UpstreamKey(
       source: -1, endpoint: UpstreamKey.endpoint(text, 0), security: UpstreamKey.Security(security))
-    (host, port) = (text, address.port ?? 0)
+    host = text
+    port = address.port ?? 0
     self.security = security
     speaksHTTP2 = http2
   }
@@ -61,7 +62,8 @@ struct EndpointAddress {
       let way = TLSCarrier.Way(endpoint: endpoint, source: source, service: cluster.service, timeout: timeout)
       security = .carried(way, serverName: serverName, tls: tls)
     } else if let gateway = endpoint.place.gateway, cluster.tls.isIstioMutual {
-      (host, port) = (endpoint.address, endpoint.port)
+      host = endpoint.address
+      port = endpoint.port
       security = .gateway(gateway, source: source)
     } else {
       // Without a `InboundAdmission` there is no address of an application of this node.

@@ -6,12 +6,14 @@ import Traffic
 extension PickRequest {
   init(pinnedBy caller: DownstreamConnectionInfo) {
     self.init(hash: nil)
-    (preferred, insists) = (caller.pinnedEndpoint, caller.callsWorkload)
+    preferred = caller.pinnedEndpoint
+    insists = caller.callsWorkload
   }
 
   init(forConnectionOf caller: DownstreamConnectionInfo, to cluster: Cluster, tried: [UInt64]) {
     self.init(hash: Self.hash(caller, cluster), tried: tried)
-    (preferred, insists) = (caller.pinnedEndpoint, caller.callsWorkload)
+    preferred = caller.pinnedEndpoint
+    insists = caller.callsWorkload
   }
 
   /// An opaque connection can be sticky only by the source's address.

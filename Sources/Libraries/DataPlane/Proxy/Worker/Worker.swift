@@ -51,7 +51,7 @@ final class Worker: TurnHandler {
   var connectionQueues = ConnectionQueues()
   var mirrors = MirrorBudget()
   var telemetry: RequestTelemetry
-  var intendedServices: IntendedServices = IntendedServices()
+  var intendedServices: IntendedServices = .init()
   var dryRuns = DryRunTelemetry()
   private(set) lazy var audit = AuditTrail(of: self)
   var kept = KeptRequests()
@@ -126,7 +126,8 @@ final class Worker: TurnHandler {
   func install(_ new: ServingState) {
     accessLogs.prepare(for: new)
     exports.prepare(for: new)
-    let (old, known) = (state, state.knownNodes)
+    let old = state
+    let known = state.knownNodes
     state = new
     clusterManager.install(new.snapshot, new.loads)
     connectionQueues.removeEmpty()
@@ -168,7 +169,8 @@ final class Worker: TurnHandler {
     }
     if listener.isUDP {
       let datagrams = try UDPListener(listener, at: address, balance: balance, self)
-      (udp.listeners[listener], ports[listener]) = (datagrams, datagrams.port)
+      udp.listeners[listener] = datagrams
+      ports[listener] = datagrams.port
       datagrams.port.resolve(in: state)
       return datagrams.port.address
     }

@@ -43,7 +43,8 @@ extension Explanation.Place {
       return place
     }
     guard let head = call.request, token.claims == nil else { return self }
-    var (random, facts) = (SeededGenerator(seed: 0), RouteFacts.none)
+    var random = SeededGenerator(seed: 0)
+    var facts = RouteFacts.none
     let plan: RoutePlan = Router.route(head, in: [listener], at: 0, isHTTPS: isHTTPS, random: &random, facts: &facts)
     let isRedirect: Bool =
       plan.outcome == .redirectToHTTPS || plan.route.map { listener.table[$0].onlyRedirectsToHTTPS } == true

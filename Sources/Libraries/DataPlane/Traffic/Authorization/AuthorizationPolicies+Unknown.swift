@@ -23,7 +23,8 @@ extension AuthorizationRule {
       let left = tests.filter { !isUnknown($0) }
       return isMet || left.count == tests.count ? left : nil
     }
-    let (from, to) = (sources.compactMap(known), operations.compactMap(known))
+    let from = sources.compactMap(known)
+    let to = operations.compactMap(known)
     guard let conditions = known(conditions), from.isEmpty == sources.isEmpty, to.isEmpty == operations.isEmpty else {
       return nil
     }

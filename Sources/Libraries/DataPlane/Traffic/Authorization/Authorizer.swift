@@ -62,7 +62,8 @@ public final class Authorizer: Sendable {
   @inline(__always) func allowsByIndex(_ request: some RequestView, from peer: PeerIdentity?) -> Bool {
     isIndexed && peer?.isGuest != true
       && request.withBytes { bytes in
-        let (path, method) = (bytes.extracting(request.path), bytes.extracting(request.methodName))
+        let path = bytes.extracting(request.path)
+        let method = bytes.extracting(request.methodName)
         if let denyIndex, denyIndex.hasMatch(peer, path: path, method: method) != false { return false }
         guard let allowIndex else { return true }
         return allowIndex.hasMatch(peer, path: path, method: method) == true
@@ -102,7 +103,8 @@ extension AuthorizationRuleIndex {
   func selection(for peer: PeerIdentity?) -> Selection {
     var selection = Selection()
     guard let peer else { return selection }
-    let (principal, namespace) = (peer.principal, peer.namespace)
+    let principal = peer.principal
+    let namespace = peer.namespace
     select(principal: principal.span, namespace: namespace.span, in: &selection)
     return selection
   }

@@ -67,7 +67,10 @@ public struct VerifiedTokens: Sendable {
   }
 
   mutating func insert(_ token: VerifiedToken, _ text: [UInt8]) {
-    if recent.count >= TrafficLimits.verifiedTokensMax / 2 { (older, recent) = (recent, [:]) }
+    if recent.count >= TrafficLimits.verifiedTokensMax / 2 {
+      older = recent
+      recent = [:]
+    }
     recent[Text(bytes: text)] = token
   }
 }

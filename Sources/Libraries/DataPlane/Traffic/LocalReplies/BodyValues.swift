@@ -4,7 +4,7 @@ import Telemetry
 /// Puts the values of operators into the body of a response. They may come from the client, so they are escaped and limited.
 struct BodyValues {
   struct Escaping {
-    static let json: Escaping = Escaping(contentType: "application/json")
+    static let json: Escaping = .init(contentType: "application/json")
 
     let isMarkup: Bool
     var isJSON: Bool
@@ -31,7 +31,10 @@ struct BodyValues {
   private var room: Int
 
   /// - Parameter room: bytes for all values together. The one that does not fit is cut, and those after it are left out.
-  init(_ escaping: Escaping, room: Int) { (self.escaping, self.room) = (escaping, room) }
+  init(_ escaping: Escaping, room: Int) {
+    self.escaping = escaping
+    self.room = room
+  }
 
   /// - Parameter missing: stands for an operator without a value.
   mutating func append(_ parts: [CommandFormat.Part], _ values: some CommandValues, missing: [UInt8], to text: inout [UInt8]) {

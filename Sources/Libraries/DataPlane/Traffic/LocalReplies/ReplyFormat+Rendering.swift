@@ -7,10 +7,10 @@ extension ReplyFormat {
   ///   - body: the value of `%LOCAL_REPLY_BODY%`, which is the operator's own.
   ///   - type: the `content-type` that is sent; a route may have replaced the format's.
   public func render(body: [UInt8], sentAs type: String, _ values: some CommandValues) -> [UInt8] {
-    var escaping: BodyValues.Escaping = BodyValues.Escaping(contentType: type)
+    var escaping = BodyValues.Escaping(contentType: type)
     // As in Envoy, only a format that is an object quotes its values, and it does so itself.
     escaping.isJSON = false
-    var filler: BodyValues = BodyValues(escaping, room: ErrorPage.bytesMax)
+    var filler = BodyValues(escaping, room: ErrorPage.bytesMax)
     if case .text(let text) = root { return fill(text, body, values, &filler) }
     return json(root, body, values, &filler) + [0x0A]
   }
@@ -52,7 +52,7 @@ extension ReplyFormat {
 
   private static func quoted(_ bytes: [UInt8]) -> [UInt8] {
     var out: [UInt8] = [0x22]
-    var quoting: BodyValues = BodyValues(.json, room: .max)
+    var quoting = BodyValues(.json, room: .max)
     quoting.append(bytes, to: &out)
     return out + [0x22]
   }

@@ -39,7 +39,9 @@ extension Explanation {
 
   private mutating func answer(_ head: RequestHead, atPathOf login: Login) {
     for index in rules.indices { rules[index].isDeciding = false }
-    (split, policies, clusters) = ([], [], [])
+    split = []
+    policies = []
+    clusters = []
     let owner = "of SecurityPolicy \(login.policy), which the gateway answers itself"
     let isLogout: Bool = login.oidc?.callbackPath != head.headers.text(head.path)
     if isLogout, head.query.map({ head.headers.text($0) }) == LoginPage.endedQuery {
@@ -59,7 +61,8 @@ extension GatewayListener {
   /// Nil where no login looks at the request.
   fileprivate func loginSelection(for head: RequestHead, isHTTPS: Bool, _ claims: VerifiedClaims?) -> LoginSelection? {
     guard let logins = access.logins else { return nil }
-    var (random, facts) = (SeededGenerator(seed: 0), RouteFacts.none)
+    var random = SeededGenerator(seed: 0)
+    var facts = RouteFacts.none
     let plan = Router.route(head, in: [self], at: 0, isHTTPS: isHTTPS, claims, random: &random, facts: &facts)
     let selection = LoginSelection(logins, for: head, on: plan.route, in: table, isHTTPS: isHTTPS, claims)
     return selection.isExempt(plan.outcome, isHTTPS: isHTTPS) ? nil : selection

@@ -30,7 +30,7 @@ public struct RequestCookies {
   public static func take(beginningWith start: some Collection<UInt8>, from head: inout RequestHead) -> RequestCookies? {
     guard head.headers.contains(.cookie) else { return nil }
     let all: [ArraySlice<UInt8>] = RequestCookies(of: head).pairs
-    var taken: RequestCookies = RequestCookies()
+    var taken = RequestCookies()
     taken.pairs = all.filter { $0.starts(with: start) }
     if taken.isEmpty { return nil }
     set(all.filter { !$0.starts(with: start) }, in: &head)
@@ -67,7 +67,7 @@ extension RequestHead {
   /// Whether a browser will show the answer as a page. Scripts, images and other clients cannot follow a redirect to a login.
   public func mayBeRedirected(by oidc: OpenIDLogin) -> Bool {
     let text: [UInt8] = headers.bytes
-    let context: RequestContext = RequestContext(port: port ?? 0)
+    let context = RequestContext(port: port ?? 0)
     guard method == .get, !wantsUpgrade, !oidc.unredirected.contains(where: { $0.matchesHeader(of: self, context, text.span) })
     else { return false }
     return isNavigation

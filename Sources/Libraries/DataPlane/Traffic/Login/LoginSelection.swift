@@ -36,7 +36,7 @@ public struct LoginSelection {
   public init(
     _ logins: GatewayLogins, routing head: RequestHead, at listener: GatewayListener, isHTTPS: Bool, _ claims: VerifiedClaims?
   ) {
-    var context: RequestContext = RequestContext(port: listener.port, isHTTPS: isHTTPS)
+    var context = RequestContext(port: listener.port, isHTTPS: isHTTPS)
     context.claims = claims
     let route: RouteReference? = Router.find(head, context, in: listener.table)?.route
     self.init(logins, for: head, on: route, in: listener.table, isHTTPS: isHTTPS, claims)

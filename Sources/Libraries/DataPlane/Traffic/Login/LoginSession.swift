@@ -7,7 +7,10 @@ public struct LoginID: Sendable, Hashable {
   public let high: UInt64
   public let low: UInt64
 
-  public init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
+  public init(high: UInt64, low: UInt64) {
+    self.high = high
+    self.low = low
+  }
 }
 
 /// The content of a login's cookie. Times are seconds since 1970.
@@ -60,7 +63,7 @@ public struct LoginSession: Sendable, Hashable {
   private static let format: UInt8 = 1
 
   public var bytes: [UInt8] {
-    var writer: ByteWriter = ByteWriter()
+    var writer = ByteWriter()
     writer.uint8(Self.format)
     for number in [id.high, id.low, expires, ends] { writer.uint64(number) }
     writer.lengthPrefixed(payload)
@@ -71,11 +74,12 @@ public struct LoginSession: Sendable, Hashable {
 
   /// Ignores bytes behind the fields that it knows.
   public init?(bytes: [UInt8]) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     do throws(ByteError) {
       guard try reader.uint8() == Self.format else { return nil }
       id = LoginID(high: try reader.uint64(), low: try reader.uint64())
-      (expires, ends) = (try reader.uint64(), try reader.uint64())
+      expires = try reader.uint64()
+      ends = try reader.uint64()
       payload = Array(try reader.lengthPrefixed(max: LoginLimits.sessionBytesMax))
       refreshToken = try reader.string(max: LoginLimits.sessionBytesMax)
       accessToken = try reader.string(max: LoginLimits.sessionBytesMax)
@@ -99,7 +103,9 @@ public struct LoginAttempt: Sendable, Hashable {
   public let target: String
 
   public init(challenge: String, ends: UInt64, origin: String, target: String) {
-    (self.challenge, self.ends, self.origin) = (challenge, ends, origin)
+    self.challenge = challenge
+    self.ends = ends
+    self.origin = origin
     let candidates: [String] = [target, String(target.prefix { $0 != "?" })]
     self.target = candidates.first { Self.isLocal($0) && $0.utf8.count <= LoginLimits.returnBytesMax } ?? "/"
   }
@@ -112,14 +118,14 @@ public struct LoginAttempt: Sendable, Hashable {
   }
 
   public var bytes: [UInt8] {
-    var writer: ByteWriter = ByteWriter()
+    var writer = ByteWriter()
     writer.varint(ends)
     for text in [challenge, origin, target] { writer.string(text) }
     return writer.bytes
   }
 
   public init?(bytes: [UInt8]) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     guard let ends = try? reader.varint(), let challenge = try? reader.string(max: 64),
       let origin = try? reader.string(max: HTTPURL.bytesMax), let target = try? reader.string(max: LoginLimits.returnBytesMax)
     else { return nil }

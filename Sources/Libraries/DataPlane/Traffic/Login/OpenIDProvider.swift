@@ -49,7 +49,10 @@ public struct OpenIDProvider: Sendable, Hashable {
       throw .misconfigured(
         "the OpenID configuration lacks authorization_endpoint, token_endpoint or jwks_uri, or one lacks https")
     }
-    (issuer, authorizationEndpoint, tokenEndpoint, self.keys) = (named, authorization, token, keys)
+    issuer = named
+    authorizationEndpoint = authorization
+    tokenEndpoint = token
+    self.keys = keys
     endSessionEndpoint = oidc.endSessionEndpoint ?? url("end_session_endpoint")
     userInfoEndpoint = url("userinfo_endpoint")
     signsWithSecret =

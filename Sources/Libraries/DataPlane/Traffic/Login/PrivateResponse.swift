@@ -21,7 +21,7 @@ public enum PrivateResponse {
     // `content` asks the surrogate to process the page, as for ESI.
     let processing: [String] = elements(of: surrogateControl, headers).filter { $0.lowercased().hasPrefix("content=") }
     headers.removeAll { _, bytes in
-      let name: String = String(decoding: bytes.indices.map { ASCII.lowercased(bytes[$0]) }, as: UTF8.self)
+      let name = String(decoding: bytes.indices.map { ASCII.lowercased(bytes[$0]) }, as: UTF8.self)
       return name.hasSuffix("-cache-control") || overriding.contains(name)
     }
     headers.set(cacheControl, Array((["private"] + directives).joined(separator: ", ").utf8))

@@ -7,7 +7,7 @@ public struct ProviderTokens: Sendable, Hashable {
   public let idToken: String?
   public let seconds: UInt64?
 
-  static let limits: JSONValue.Limits = JSONValue.Limits(bytes: LoginLimits.sessionBytesMax, depth: 16, values: 8_192)
+  static let limits: JSONValue.Limits = .init(bytes: LoginLimits.sessionBytesMax, depth: 16, values: 8_192)
 
   public init(status: Int, body: [UInt8], isRefresh: Bool = false) throws(LoginFailure) {
     let document: JSONValue? = try? JSONValue(parsing: body, limits: Self.limits)
@@ -18,7 +18,9 @@ public struct ProviderTokens: Sendable, Hashable {
       document?[name]?.string.flatMap { !$0.isEmpty && $0.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7F } ? $0 : nil }
     }
     guard let access = token("access_token") else { throw .unavailable("the provider's answer has no access_token") }
-    (accessToken, refreshToken, idToken) = (access, token("refresh_token"), token("id_token"))
+    accessToken = access
+    refreshToken = token("refresh_token")
+    idToken = token("id_token")
     // Microsoft has sent the number as a string.
     let written: UInt64? = document?["expires_in"]?.unsigned ?? document?["expires_in"]?.string.flatMap { UInt64($0) }
     seconds = written.flatMap { $0 == 0 ? nil : min($0, UInt64(UInt32.max)) }

@@ -17,7 +17,7 @@ public struct RevokedLogins: Sendable, Equatable {
 
   /// Returns the logins that are new and were kept.
   @discardableResult public mutating func merge(_ other: RevokedLogins, at now: UInt64) -> RevokedLogins {
-    var new: RevokedLogins = RevokedLogins()
+    var new = RevokedLogins()
     new.ends = other.ends.filter { $0.value > max(now, ends[$0.key] ?? 0) }
     if ends.values.contains(where: { $0 <= now }) { ends = ends.filter { $0.value > now } }
     for (id, end) in new.ends { ends[id] = end }
@@ -25,26 +25,30 @@ public struct RevokedLogins: Sendable, Equatable {
     let order: [(key: LoginID, value: UInt64)] = ends.sorted {
       ($0.value, $0.key.high, $0.key.low) < ($1.value, $1.key.high, $1.key.low)
     }
-    for (id, _) in order.prefix(ends.count - LoginLimits.revokedMax) { (ends[id], new.ends[id]) = (nil, nil) }
+    for (id, _) in order.prefix(ends.count - LoginLimits.revokedMax) {
+      ends[id] = nil
+      new.ends[id] = nil
+    }
     return new
   }
 
   /// Equal on nodes that know the same logins. Ids are random, so their sum will do.
   public func digest(at now: UInt64) -> [UInt8] {
-    var writer: ByteWriter = ByteWriter()
+    var writer = ByteWriter()
     writer.uint64(ends.reduce(0) { $1.value > now ? $0 &+ ($1.key.high ^ $1.key.low) : $0 })
     return writer.bytes
   }
 
   public var bytes: [UInt8] {
-    var writer: ByteWriter = ByteWriter(reserving: ends.count * Self.entryBytes)
+    var writer = ByteWriter(reserving: ends.count * Self.entryBytes)
     for (id, end) in ends { for number in [id.high, id.low, end] { writer.uint64(number) } }
     return writer.bytes
   }
 
   /// `bytes`, in parts that every node may send.
   public var messages: [[UInt8]] {
-    let (all, step): ([UInt8], Int) = (bytes, LoginLimits.revokedPerMessage * Self.entryBytes)
+    let all = bytes
+    let step = LoginLimits.revokedPerMessage * Self.entryBytes
     return stride(from: 0, to: all.count, by: step).map { Array(all[$0..<min($0 + step, all.count)]) }
   }
 
@@ -52,7 +56,7 @@ public struct RevokedLogins: Sendable, Equatable {
 
   /// Reads the whole entries that are there.
   public init(bytes: [UInt8]) {
-    var reader: ByteReader = ByteReader(bytes.prefix(Self.bytesMax))
+    var reader = ByteReader(bytes.prefix(Self.bytesMax))
     while let high = try? reader.uint64(), let low = try? reader.uint64(), let end = try? reader.uint64() {
       ends[LoginID(high: high, low: low)] = end
     }

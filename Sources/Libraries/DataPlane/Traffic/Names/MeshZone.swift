@@ -130,7 +130,9 @@ public struct MeshZone: Sendable {
     guard name.utf8.first == UInt8(ascii: "_") else { return nil }
     let labels = name.split(separator: ".", maxSplits: 2)
     guard labels.count == 3, labels[1].hasPrefix("_") else { return nil }
-    let (port, transport, serviceName) = (String(labels[0].dropFirst()), labels[1].dropFirst(), String(labels[2]))
+    let port = String(labels[0].dropFirst())
+    let transport = labels[1].dropFirst()
+    let serviceName = String(labels[2])
     guard let host = routedService(serviceName)?.host ?? named(serviceName)?.host, isInZone(host), !port.isEmpty,
       let number = ports(of: host).first(where: { $0.name == port && $0.transport == transport })?.number
     else { return nil }

@@ -73,7 +73,9 @@ public final class LocalLimiters: Sendable {
     let limit: LocalRateLimit
 
     public init(workload: String, patch: String, limit: LocalRateLimit) {
-      (self.workload, self.patch, self.limit) = (workload, patch, limit)
+      self.workload = workload
+      self.patch = patch
+      self.limit = limit
     }
   }
 

@@ -100,7 +100,8 @@ public final class RateLimitAllowance: Sendable {
     let endsAt = holding.endsAt
     var ask = RateLimitAsk(budget: budget, limit: limit, seconds: seconds)
     if let last = last.withLock({ $0 }) {
-      (ask.lent, ask.window) = (last.loan.lent, last.loan.window)
+      ask.lent = last.loan.lent
+      ask.window = last.loan.window
       if !isSameWindow(last.endsAt, endsAt) { ask.credit = credit.load(ordering: .relaxed) }
     } else {
       ask.credit = credit.load(ordering: .relaxed)
@@ -149,7 +150,8 @@ public final class RateLimitAllowance: Sendable {
   ///
   /// - Parameter denies: nothing passes then but what was borrowed before; else what this node had of the window before.
   public func goOnAlone(at now: Instant, denies: Bool) {
-    let (last, before) = (last.withLock { $0 }, alone.withLock { $0 })
+    let last = last.withLock { $0 }
+    let before = alone.withLock { $0 }
     var own: Alone?
     change { holding in
       holding = current(holding, at: now.milliseconds)
@@ -240,7 +242,10 @@ private struct OwnersClock {
     let took = Int(clamping: now - min(now, askedAt))
     // Clocks drift: an old answer counts for less and less.
     delay += 1 + delay / 16
-    if took <= delay { (ahead, delay) = (Int(clamping: now) - took / 2 + loan.millisecondsLeft - loan.window, took) }
+    if took <= delay {
+      ahead = Int(clamping: now) - took / 2 + loan.millisecondsLeft - loan.window
+      delay = took
+    }
     return UInt64(max(0, loan.window + ahead))
   }
 }

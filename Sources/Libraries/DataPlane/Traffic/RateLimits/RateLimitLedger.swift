@@ -71,8 +71,12 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
     let length = max(1, seconds) * 1000
     // After a clock was set back, the window would last until the clock has caught up.
     guard now >= endsAt || endsAt - now > 2 * length else { return }
-    (loansBefore, lentBefore) = (0..<length).contains(now - endsAt) ? (loans, lent) : ([:], 0)
-    (loans, holders, lent) = ([:], [], 0)
+    let followsOn = (0..<length).contains(now - endsAt)
+    loansBefore = followsOn ? loans : [:]
+    lentBefore = followsOn ? lent : 0
+    loans = [:]
+    holders = []
+    lent = 0
     endsAt = (now / length + 1) * length
   }
 }

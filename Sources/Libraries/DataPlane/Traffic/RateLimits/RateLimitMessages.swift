@@ -45,6 +45,9 @@ public struct RateLimitNote: Codable, Sendable, Hashable {
   public var lent: Int
 
   public init(_ ask: RateLimitAsk, _ loan: RateLimitLoan) {
-    (budget, seconds, window, lent) = (ask.budget, ask.seconds, loan.window, loan.lent)
+    budget = ask.budget
+    seconds = ask.seconds
+    window = loan.window
+    lent = loan.lent
   }
 }

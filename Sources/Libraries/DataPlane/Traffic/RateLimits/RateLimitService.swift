@@ -67,7 +67,8 @@ public struct RateLimitResponse: Sendable, Equatable {
   private static func field(_ reader: ProtobufReader, _ action: CheckResponse.Action) throws(ProtobufError)
     -> CheckResponse.Field
   {
-    var (name, value): ([UInt8], [UInt8]) = ([], [])
+    var name: [UInt8] = []
+    var value: [UInt8] = []
     var message = reader
     while let field = try message.next() {
       switch field.number {

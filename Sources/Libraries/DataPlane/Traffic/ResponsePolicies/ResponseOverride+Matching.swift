@@ -50,7 +50,7 @@ extension ErrorPage {
     if body.count == 1, case .text(let fixed) = body[0] { return fixed }
     var room: Int = Self.bytesMax
     for case .text(let bytes) in body { room -= bytes.count }
-    var filler: BodyValues = BodyValues(BodyValues.Escaping(contentType: type), room: room)
+    var filler = BodyValues(BodyValues.Escaping(contentType: type), room: room)
     var text: [UInt8] = []
     filler.append(body, values, missing: [UInt8(ascii: "-")], to: &text)
     return text

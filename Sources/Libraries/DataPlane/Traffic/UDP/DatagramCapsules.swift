@@ -24,13 +24,15 @@ public struct DatagramCapsules: Sendable {
   public mutating func next() throws(Malformed) -> [UInt8]? {
     while true {
       let skipped = Int(min(skipping, UInt64(bytes.count - start)))
-      (start, skipping) = (start + skipped, skipping - UInt64(skipped))
+      start += skipped
+      skipping = skipping - UInt64(skipped)
       var position = start
       guard skipping == 0, let type = number(at: &position, before: bytes.count),
         let length = number(at: &position, before: bytes.count)
       else { break }
       guard type == 0 else {
-        (start, skipping) = (position, length)
+        start = position
+        skipping = length
         continue
       }
       guard length <= UDPLimits.payloadBytes + MemoryLayout<UInt64>.size else { throw Malformed() }
@@ -42,7 +44,10 @@ public struct DatagramCapsules: Sendable {
       start = end
       if context == 0 { return Array(bytes[position..<end]) }
     }
-    if start > 0 { (bytes, start) = (Array(bytes[start...]), 0) }
+    if start > 0 {
+      bytes = Array(bytes[start...])
+      start = 0
+    }
     return nil
   }
 

@@ -22,11 +22,15 @@ final class Lane: WireOwner, HTTP2Events {
   private var hasPinged: Bool = false
 
   init(_ role: HTTP2Role, over wire: Wire, isDialler: Bool, on loop: EventLoop) {
-    (self.wire, self.isDialler, self.loop, heardAt) = (wire, isDialler, loop, loop.now)
+    self.wire = wire
+    self.isDialler = isDialler
+    self.loop = loop
+    heardAt = loop.now
     session = HTTP2Session(role, limits: BorderLimits.http2, allowsExtendedConnect: false)
     session.withholdsConnectionWindow = true
     session.events = self
-    (wire.owner, wire.backlog) = (self, SendBacklog())
+    wire.owner = self
+    wire.backlog = SendBacklog()
     wire.flush()
   }
 
@@ -36,12 +40,13 @@ final class Lane: WireOwner, HTTP2Events {
   func open(_ route: SiteRoute) -> StreamEnd? {
     // The port is in the host's name; CONNECT demands one all the same.
     let text: [UInt8] = Array("CONNECT \(route.host):1 HTTP/1.1\r\nhost: \(route.host):1\r\n\r\n".utf8)
-    var (parser, head): (RequestParser, RequestHead) = (RequestParser(), RequestHead())
+    var parser = RequestParser()
+    var head = RequestHead()
     guard (try? parser.parse(text.span, from: 0, into: &head)) != nil, let stream = session.request(head, ends: false) else {
       return nil
     }
     wire.flush()
-    let end: StreamEnd = StreamEnd(stream, on: self)
+    let end = StreamEnd(stream, on: self)
     loop.schedule(after: BorderLimits.openingTime) { [weak end] in end?.answered(isOpen: false) }
     return end
   }
@@ -74,7 +79,8 @@ final class Lane: WireOwner, HTTP2Events {
   func wireOpened() { opened() }
 
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
-    (heardAt, hasPinged) = (loop.now, false)
+    heardAt = loop.now
+    hasPinged = false
     heard()
     do { try session.receive(bytes, now: loop.now) } catch { return wire.close("\(error)") }
     wire.flush()
@@ -88,7 +94,10 @@ final class Lane: WireOwner, HTTP2Events {
   func wireClosed(_ reason: String) {
     closed()
     session.connectionLost()
-    (opened, heard, closed, requested) = ({}, {}, {}, { _, _ in })
+    opened = {}
+    heard = {}
+    closed = {}
+    requested = { _, _ in }
   }
 
   // MARK: The session
@@ -96,7 +105,7 @@ final class Lane: WireOwner, HTTP2Events {
   private func end(of stream: HTTP2Stream) -> StreamEnd? { stream.owner as? StreamEnd }
 
   func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {
-    let end: StreamEnd = StreamEnd(stream, on: self)
+    let end = StreamEnd(stream, on: self)
     guard stream.request.form == .authority, !ends,
       let route = SiteRoute(host: stream.request.headers.text(stream.request.host))
     else {

@@ -44,7 +44,9 @@ final class Wire: EventHandler, TurnHandler {
     let number: Int32 = socket.descriptor
     session = try tls.map { try TLSSession($0, descriptor: number) }
     descriptor = socket.release()
-    (self.loop, self.preface, phase) = (loop, preface ?? [], preface == nil ? .handshake : .connecting)
+    self.loop = loop
+    self.preface = preface ?? []
+    phase = preface == nil ? .handshake : .connecting
     if let stall { SilentLine.end(descriptor, after: stall) }
     registration = try loop.register(descriptor, self)
   }
@@ -80,7 +82,8 @@ final class Wire: EventHandler, TurnHandler {
 
   func close(_ reason: String) {
     guard phase != .closed else { return }
-    (phase, self.reason) = (.closed, reason)
+    phase = .closed
+    self.reason = reason
     if let registration { loop.deregister(registration) }
     Glibc.close(descriptor)
     flush()
@@ -106,7 +109,7 @@ final class Wire: EventHandler, TurnHandler {
   var isAbandoned: Bool { hasPeerClosed || isClosed }
 
   private func endConnecting() {
-    let socket: Socket = Socket(adopting: descriptor)
+    let socket = Socket(adopting: descriptor)
     let code: Int32 = socket.pendingError
     _ = socket.release()
     guard code == 0 else { return close(SystemError.text(code)) }
@@ -121,7 +124,8 @@ final class Wire: EventHandler, TurnHandler {
     case .wantRead, .wantWrite: break
     case .failed(let error): close("no border answers there (\(error))")
     case .done:
-      (phase, mayRead) = (.open, true)
+      phase = .open
+      mayRead = true
       owner?.wireOpened()
       flush()
     }
@@ -130,7 +134,7 @@ final class Wire: EventHandler, TurnHandler {
   private func read() {
     guard phase == .open, mayRead, !isPaused else { return }
     withUnsafeTemporaryAllocation(of: UInt8.self, capacity: BorderLimits.readBytes) { buffer in
-      let raw: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(buffer)
+      let raw = UnsafeMutableRawBufferPointer(buffer)
       for _ in 0..<BorderLimits.readsPerTurn where phase == .open && mayRead && !isPaused {
         switch session?.read(into: raw) ?? Socket.read(descriptor, into: raw) {
         case .bytes(let count):
@@ -166,7 +170,10 @@ final class Wire: EventHandler, TurnHandler {
       case .wouldBlock: return
       // The peer's last bytes may still be unread; reading finds the end after them.
       case .endOfStream, .failed:
-        (output, written, mayRead, hasPeerClosed) = ([], 0, true, true)
+        output = []
+        written = 0
+        mayRead = true
+        hasPeerClosed = true
         return isPaused ? () : flush()
       }
     }

@@ -15,7 +15,10 @@ final class BorderDialler {
   private var failures: Int = 0
   private var loop: EventLoop { site.driver.loop }
 
-  init(to address: BorderAddress, of site: PeerSite) { (self.address, self.site) = (address, site) }
+  init(to address: BorderAddress, of site: PeerSite) {
+    self.address = address
+    self.site = site
+  }
 
   /// - Parameter isWanted: false for an address that a connected site does not name any more.
   func tick(isWanted: Bool) {
@@ -49,9 +52,8 @@ final class BorderDialler {
 
   private func dialLink(among found: [IPAddress]) {
     guard !found.isEmpty else { return failed("the name does not resolve") }
-    let (id, resolved): (UInt64, SocketAddress) = (
-      .random(in: 1 ... .max), .ip(found[failures % found.count], port: address.port)
-    )
+    let id: UInt64 = .random(in: 1 ... .max)
+    let resolved: SocketAddress = .ip(found[failures % found.count], port: address.port)
     dial(.news, of: id, at: resolved) { [self] wire in
       link = (site.addLink(id, over: wire, isDialler: true), resolved)
       nextAttempt = .zero
@@ -72,7 +74,7 @@ final class BorderDialler {
       failures += 1
       return failed((error as? SystemError).map { SystemError.text($0.code) } ?? "\(error)")
     }
-    var hello: BorderHello = BorderHello(
+    var hello = BorderHello(
       site: site.driver.plan.site, trustDomain: site.driver.plan.trustDomain, link: link, lane: lane)
     var refusal: BorderRefusal?
     underWay[lane, default: 0] += 1

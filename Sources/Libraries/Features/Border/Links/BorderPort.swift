@@ -15,7 +15,7 @@ final class BorderPort {
     problem = nil
     for address in driver.plan.listenAddresses where acceptors[address] == nil && !driver.isLeaving {
       do throws(SystemError) {
-        let acceptor: Acceptor = Acceptor(Acceptor.Box(try Listener(on: address)), loop: driver.loop) { [self] socket, _ in
+        let acceptor = Acceptor(Acceptor.Box(try Listener(on: address)), loop: driver.loop) { [self] socket, _ in
           accept(socket, for: driver)
         }
         try acceptor.start()

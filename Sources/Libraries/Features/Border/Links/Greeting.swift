@@ -10,14 +10,17 @@ final class Greeting: WireOwner {
   private let greeted: (_ frame: [UInt8], PairProof) -> Void
   private let failed: (String) -> Void
   private var proof: PairProof?
-  private var frames: FrameBuffer = FrameBuffer()
+  private var frames: FrameBuffer = .init()
 
   @discardableResult
   init(
     over wire: Wire, on loop: EventLoop, opened: @escaping (PairProof) -> Void = { _ in },
     greeted: @escaping ([UInt8], PairProof) -> Void, failed: @escaping (String) -> Void = { _ in }
   ) {
-    (self.wire, self.opened, self.greeted, self.failed) = (wire, opened, greeted, failed)
+    self.wire = wire
+    self.opened = opened
+    self.greeted = greeted
+    self.failed = failed
     wire.owner = self
     loop.schedule(after: BorderLimits.greetingTime) { [weak self] in
       if self?.isPending == true { self?.wire.close("no answer") }

@@ -15,7 +15,7 @@ struct PairProof {
   }
 
   /// Each wrapping key seals one message.
-  private static let nonce: [UInt8] = [UInt8](repeating: 0, count: AEAD.nonceBytes)
+  private static let nonce: [UInt8] = .init(repeating: 0, count: AEAD.nonceBytes)
 
   private func proof(by side: String, of hello: BorderHello, _ key: [UInt8]) -> [UInt8] {
     HMACSHA256.authenticate(Array("mesh-node border 1 \(side)".utf8) + binding + hello.claims, key: key)

@@ -22,7 +22,10 @@ final class PeerSite {
   /// How long the refusal of a stream stays a problem.
   private static let overflowShown: Duration = .seconds(60)
 
-  init(_ peer: BorderPlan.Peer, of driver: BorderDriver) { (self.peer, self.driver) = (peer, driver) }
+  init(_ peer: BorderPlan.Peer, of driver: BorderDriver) {
+    self.peer = peer
+    self.driver = driver
+  }
 
   private var isGuest: Bool { peer.record.relation == .guest }
   private var streamsMax: Int { isGuest ? BorderLimits.guestStreamsMax : BorderLimits.streamsMax }
@@ -43,7 +46,8 @@ final class PeerSite {
   }
 
   func remove() {
-    (isRemoved, diallers) = (true, [:])
+    isRemoved = true
+    diallers = [:]
     for link in links { link.leave(removingPeer: true) }
     for link in endedLinks { link.closeLanes() }
   }
@@ -51,7 +55,7 @@ final class PeerSite {
   // MARK: Links
 
   func addLink(_ id: UInt64, over wire: Wire, isDialler: Bool) -> SiteLink {
-    let link: SiteLink = SiteLink(id, over: wire, isDialler: isDialler, of: self)
+    let link = SiteLink(id, over: wire, isDialler: isDialler, of: self)
     links.append(link)
     dialFailures = [:]
     return link
@@ -66,7 +70,8 @@ final class PeerSite {
     }
     lastEnd = (reason, link.channel.isRemoved)
     if link.channel.news != nil {
-      let (now, age): (UInt64, Duration) = (driver.surroundings.wallMilliseconds(), driver.loop.now - link.channel.heardAt)
+      let now = driver.surroundings.wallMilliseconds()
+      let age = driver.loop.now - link.channel.heardAt
       heardAtMilliseconds = now - min(now, UInt64(max(0, age.inMilliseconds)))
     }
     driver.observeSoon()
@@ -108,7 +113,7 @@ final class PeerSite {
   }
 
   var observation: BorderObservation.Site {
-    var seen: BorderObservation.Site = BorderObservation.Site()
+    var seen = BorderObservation.Site()
     let whole: [SiteLink] = links.filter(\.isWhole)
     let staying: [SiteLink] = whole.filter { !$0.channel.isPeerLeaving }
     seen.enrolment = enrolment

@@ -15,7 +15,10 @@ final class SiteLink: WireOwner {
   private let loop: EventLoop
 
   init(_ id: UInt64, over wire: Wire, isDialler: Bool, of site: PeerSite) {
-    (self.id, self.wire, self.site, loop) = (id, wire, site, site.driver.loop)
+    self.id = id
+    self.wire = wire
+    self.site = site
+    loop = site.driver.loop
     channel = AdvertisementChannel(
       isDialler: isDialler, own: site.driver.plan.news, limits: site.peer.record.limits, at: loop.now)
     channel.isDraining = site.driver.plan.isDraining
@@ -38,7 +41,7 @@ final class SiteLink: WireOwner {
     if count(role) >= 2 * BorderLimits.lanes {
       lanes.first { $0.session.role == role && !$0.wire.isClosed }?.wire.close("replaced")
     }
-    let lane: Lane = Lane(role, over: wire, isDialler: channel.isDialler, on: loop)
+    let lane = Lane(role, over: wire, isDialler: channel.isDialler, on: loop)
     lane.heard = { [self] in channel.heard(at: loop.now) }
     lane.requested = { [site] in site.receive($0, for: $1) }
     lane.closed = { [self] in
@@ -87,7 +90,9 @@ final class SiteLink: WireOwner {
   func wireOpened() {}
 
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
-    let (news, wasWhole, wasLastResort): (SiteAdvertisement?, Bool, Bool) = (channel.news, isWhole, isLastResort)
+    let news: SiteAdvertisement? = channel.news
+    let wasWhole = isWhole
+    let wasLastResort = isLastResort
     do { try channel.receive(bytes, at: loop.now) } catch {
       return wire.close(error == .tooLong ? "it has more exports or CAs than the limits allow" : "its updates cannot be read")
     }

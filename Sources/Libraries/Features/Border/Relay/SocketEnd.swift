@@ -6,12 +6,16 @@ final class SocketEnd: RelayEnd, WireOwner {
 
   init(_ wire: Wire) {
     self.wire = wire
-    (wire.owner, wire.isPaused) = (self, true)
+    wire.owner = self
+    wire.isPaused = true
   }
 
   var isGone: Bool { wire.isAbandoned }
 
-  func start(with peer: any RelayEnd) { (self.peer, wire.isPaused) = (peer, false) }
+  func start(with peer: any RelayEnd) {
+    self.peer = peer
+    wire.isPaused = false
+  }
 
   func refuse(_ refusal: StreamRefusal) { abort() }
 
@@ -23,12 +27,14 @@ final class SocketEnd: RelayEnd, WireOwner {
   func resume() { if wire.isPaused { wire.isPaused = false } }
 
   func finish() {
-    (peer, wire.isPaused) = (nil, false)
+    peer = nil
+    wire.isPaused = false
     wire.finish()
   }
 
   func abort() {
-    (peer, answer) = (nil, nil)
+    peer = nil
+    answer = nil
     wire.close("aborted")
   }
 

@@ -13,7 +13,8 @@ final class StreamEnd: RelayEnd {
   private(set) var hasReceived: Bool = false
 
   init(_ stream: HTTP2Stream, on lane: Lane) {
-    (self.stream, self.lane) = (stream, lane)
+    self.stream = stream
+    self.lane = lane
     stream.owner = self
   }
 
@@ -31,7 +32,7 @@ final class StreamEnd: RelayEnd {
 
   private func respond(_ status: Int, ends: Bool) {
     guard let stream else { return }
-    var head: ResponseHead = ResponseHead()
+    var head = ResponseHead()
     head.begin(status: status, framing: ends ? .none : .untilClose)
     lane.session.respond(stream, head, ends: ends)
     lane.wire.flush()
@@ -59,7 +60,8 @@ final class StreamEnd: RelayEnd {
 
   private func detach() -> HTTP2Stream? {
     lane.wire.flush()
-    (peer, answer) = (nil, nil)
+    peer = nil
+    answer = nil
     stream?.owner = nil
     return stream.take()
   }
@@ -70,7 +72,8 @@ final class StreamEnd: RelayEnd {
 
   func received(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard let peer else { return abort() }
-    (unconsumed, hasReceived) = (unconsumed + bytes.count, true)
+    unconsumed += bytes.count
+    hasReceived = true
     if peer.send(bytes) { resume() }
   }
 

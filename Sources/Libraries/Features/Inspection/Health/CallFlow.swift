@@ -25,7 +25,10 @@ public struct CallFlow: Sendable {
     latestRate = seconds > 0 ? Double(call.latest.requests) / seconds : 0
     let elapsed = seconds < CallSeriesSteps.seconds ? seconds : seconds - CallSeriesSteps.seconds
     minuteRate = Double(call.minute.requests) / (Double(CallSeriesSteps.minute) * CallSeriesSteps.seconds + elapsed)
-    (requests, failures, usual, fault) = (call.requests, call.failures, call.usual, call.fault)
+    requests = call.requests
+    failures = call.failures
+    usual = call.usual
+    fault = call.fault
     failingSince = call.stepsFailing.map { steps in
       let (now, _) = CallSeriesSteps.step(at: milliseconds)
       return (now - min(now, steps)) * UInt64(CallSeriesSteps.seconds * 1000)

@@ -46,7 +46,8 @@ public struct MeshGraph: Sendable {
   public init(_ known: [Service], _ calls: MeshCalls, after previous: MeshGraph? = nil) {
     let names = calls.reports.map(\.names)
     if let previous, previous.layout.names == names { layout = previous.layout } else { layout = Layout(known, names) }
-    (services, lines) = (layout.services, layout.lines)
+    services = layout.services
+    lines = layout.lines
     versionRequests = Array(repeating: (0, 0), count: layout.versionStarts[services.count])
     for (report, slots) in zip(calls.reports, layout.slots) {
       for call in report.recent.calls where slots.indices.contains(call.place) {

@@ -18,7 +18,8 @@ public struct MeshHealth: Sendable {
   private var absent: Set<String> = []
 
   public init(_ graph: MeshGraph, _ facts: Facts) {
-    (self.graph, self.facts) = (graph, facts)
+    self.graph = graph
+    self.facts = facts
     lines = graph.lines.map(\.flow.level)
     services = graph.services.map { _ in .usual }
     judgeNodes()
@@ -79,7 +80,8 @@ public struct MeshHealth: Sendable {
         .nodeDown, alone.isEmpty ? .atRisk : .failing, since: node.deadSince, "Node \(node.name) is dead; \(rest)",
         Self.link("nodes", "node", node.name)
       ) {
-        ($0.nodes, $0.dependents) = ([node.name], Set(node.orphans))
+        $0.nodes = [node.name]
+        $0.dependents = Set(node.orphans)
         $0.remedy = "start it, or if it is gone for good: mesh-node forget \(node.name)"
       }
     }
@@ -87,7 +89,8 @@ public struct MeshHealth: Sendable {
       let link = host.nodes.first.map { Self.link("nodes", "node", $0) } ?? "nodes"
       let since = host.age.map { facts.now - min(facts.now, $0) }
       say(host.problem.code, host.problem.severity >= .error ? .failing : .atRisk, since: since, host.problem.text, link) {
-        ($0.nodes, $0.remedy) = (host.nodes, host.problem.remedy)
+        $0.nodes = host.nodes
+        $0.remedy = host.problem.remedy
       }
     }
     for node in facts.nodes {
@@ -112,7 +115,10 @@ public struct MeshHealth: Sendable {
         ? "Too few voters answer, so nothing can be changed"
         : "\(Self.list(names)) \(state): \(names.count) of \(voters) voters, so nothing can be changed",
       "nodes"
-    ) { ($0.nodes, $0.dependents) = (names, Set(dead.flatMap(\.orphans))) }
+    ) {
+      $0.nodes = names
+      $0.dependents = Set(dead.flatMap(\.orphans))
+    }
   }
 
   private var stoppedNodes: [String] { facts.hostProblems.filter { $0.problem.code == .nodeDown }.flatMap(\.nodes) }
@@ -124,7 +130,10 @@ public struct MeshHealth: Sendable {
       say(
         .gatewayClosed, closed.deadNodes.isEmpty ? .atRisk : .failing, "\(closed.object): \(closed.reason)",
         Self.link("config", "object", closed.object)
-      ) { ($0.nodes, $0.remedy) = (closed.deadNodes + suspects, closed.remedy) }
+      ) {
+        $0.nodes = closed.deadNodes + suspects
+        $0.remedy = closed.remedy
+      }
     }
   }
 
@@ -169,7 +178,8 @@ public struct MeshHealth: Sendable {
     let hosts = facts.stoppedServices.filter { $0.value.contains(id) }.keys.sorted()
     let nodes = hosts.isEmpty ? stoppedNodes : hosts
     say(.noEndpoint, .failing, text, Self.link("services", "name", id), service: service) {
-      ($0.nodes, $0.remedy) = (nodes, hosts.isEmpty ? "start it again" : "start it again on \(Self.list(hosts))")
+      $0.nodes = nodes
+      $0.remedy = hosts.isEmpty ? "start it again" : "start it again on \(Self.list(hosts))"
       // Calls may have failed while its last workload was leaving.
       $0.dependents = [id]
     }
@@ -307,7 +317,11 @@ public struct MeshHealth: Sendable {
       .serviceFailing, .failing, since: flow.failingSince,
       "\(party.name) fails \(Self.percent(flow.numbers.failedShare)) of its requests\(after): \(words?.cause ?? "see its latest failures")",
       change.map { "config?revision=\($0.revision)" } ?? Self.link("service", "name", party.id), service: service
-    ) { ($0.failure, $0.remedy, $0.nodes) = (flow.fault?.outcome.failure, words?.remedy, hosts) }
+    ) {
+      $0.failure = flow.fault?.outcome.failure
+      $0.remedy = words?.remedy
+      $0.nodes = hosts
+    }
   }
 
   /// A service that calls a failing service mostly fails because of that one.
@@ -370,13 +384,17 @@ public struct MeshHealth: Sendable {
   private mutating func judgeRefusals(insertingAt place: Int) {
     let refusals = facts.refusals.filter { $0.lastMinute > 0 && $0.sinceLast <= HealthRules.refusalMilliseconds }
       .filter { !judgeAsEffectOfStop($0) }
-    let (findings, first) = (RefusalFinding.all(in: refusals), problems.count)
+    let findings = RefusalFinding.all(in: refusals)
+    let first = problems.count
     for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
       let service = index(of: finding.service)
       say(
         .callsRefused, finding.level, since: facts.now - min(facts.now, finding.age), finding.sentence,
         service.map { Self.link("service", "name", graph.services[$0].party.id) } ?? "map", service: service
-      ) { ($0.refusal, $0.remedy) = (finding.reason, finding.remedy) }
+      ) {
+        $0.refusal = finding.reason
+        $0.remedy = finding.remedy
+      }
     }
     if let level = findings.dropFirst(InspectionLimits.refusalProblemsMax).first?.level {
       say(.callsRefused, level, "The mesh refuses further calls; mesh-node top lists them", "map")
@@ -387,7 +405,8 @@ public struct MeshHealth: Sendable {
     problems.insert(contentsOf: moved, at: place)
     for refusal in refusals {
       guard let service = index(of: refusal.call.service) else { continue }
-      let (level, caller) = (RefusalFinding.level(of: refusal), graph.index(of: refusal.call.caller.id))
+      let level = RefusalFinding.level(of: refusal)
+      let caller = graph.index(of: refusal.call.caller.id)
       services[service] = max(services[service], level)
       for line in graph.services[service].callers where graph.lines[line].from == caller {
         lines[line] = max(lines[line], level)
@@ -403,7 +422,9 @@ public struct MeshHealth: Sendable {
       let text = "The applications of \(node) call without their node, and STRICT mutual TLS refuses them"
       guard !problems.contains(where: { $0.refusal == .mutualTLSRequired && $0.nodes == [node] }) else { return true }
       say(.callsRefused, .failing, text, Self.link("nodes", "node", node)) {
-        ($0.nodes, $0.refusal, $0.remedy) = ([node], .mutualTLSRequired, "start \(node)")
+        $0.nodes = [node]
+        $0.refusal = .mutualTLSRequired
+        $0.remedy = "start \(node)"
       }
       return true
     }

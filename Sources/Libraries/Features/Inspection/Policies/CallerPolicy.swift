@@ -31,14 +31,17 @@ public struct CallerPolicy: Sendable {
       written["action"] ?? .string("ALLOW") == spec["action"], written["selector"] == spec["selector"],
       written["targetRef"] == nil, written["targetRefs"] == nil
     else { return false }
-    (object, spec, rules) = (fields, written, written["rules"]?.array ?? [])
+    object = fields
+    spec = written
+    rules = written["rules"]?.array ?? []
     return true
   }
 
   public var hasRules: Bool { !rules.isEmpty }
 
   public var json: [UInt8] {
-    var (object, spec) = (object, spec)
+    var object = object
+    var spec = spec
     spec["rules"] = rules.isEmpty ? nil : .array(rules)
     object["spec"] = .object(spec)
     return JSONValue.object(object).text

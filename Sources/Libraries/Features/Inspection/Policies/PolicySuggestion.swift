@@ -149,10 +149,8 @@ public struct PolicySuggestion: Hashable, Sendable {
   private static func covers(_ pattern: String, _ path: String) -> Bool {
     if pattern.isEmpty { return true }
     guard pattern.contains("{") else { return false }
-    let (parts, others) = (
-      pattern.split(separator: "/", omittingEmptySubsequences: false),
-      path.split(separator: "/", omittingEmptySubsequences: false)
-    )
+    let parts = pattern.split(separator: "/", omittingEmptySubsequences: false)
+    let others = path.split(separator: "/", omittingEmptySubsequences: false)
     for (index, part) in parts.enumerated() {
       if part == "{**}" { return others.count > index }
       guard others.indices.contains(index),

@@ -25,7 +25,9 @@ public struct RefusalHistory: Sendable {
       let key = call.key(in: entries)
       var entry = entries[key] ?? Entry(began: now, last: now)
       if now - min(now, entry.last) > Self.minute { entry.began = now }
-      (entry.total, entry.detail, entry.last) = (entry.total &+ new.count, new.detail, now)
+      entry.total &+= new.count
+      entry.detail = new.detail
+      entry.last = now
       if entry.steps.last?.number != step { entry.steps.append((step, 0)) }
       entry.steps[entry.steps.count - 1].count &+= new.count
       entries[key] = entry

@@ -6,12 +6,15 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
   public var successes: UInt64 = 0
   public var redirects: UInt64 = 0
   public var rejections: UInt64 = 0
-  public var durations: DurationCounts = DurationCounts()
+  public var durations: DurationCounts = .init()
 
   public init(
     successes: UInt64 = 0, redirects: UInt64 = 0, rejections: UInt64 = 0, durations: DurationCounts = DurationCounts()
   ) {
-    (self.successes, self.redirects, self.rejections, self.durations) = (successes, redirects, rejections, durations)
+    self.successes = successes
+    self.redirects = redirects
+    self.rejections = rejections
+    self.durations = durations
   }
 
   public init(_ answer: AnswerClass, count: UInt64, durations: DurationCounts = DurationCounts()) {
@@ -48,7 +51,9 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
-    (successes, redirects, rejections) = (try reader.varint(), try reader.varint(), try reader.varint())
+    successes = try reader.varint()
+    redirects = try reader.varint()
+    rejections = try reader.varint()
     var counts: [UInt64] = []
     for _ in 0..<(try reader.count(max: reader.remaining)) { counts.append(try reader.varint()) }
     durations = DurationCounts(counts)

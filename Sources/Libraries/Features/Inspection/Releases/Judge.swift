@@ -42,8 +42,8 @@ public struct Judge: Hashable, Sendable, Codable {
 
   private var sums: [Sums] = ratios.map { _ in Sums() }
   /// All steps so far.
-  public private(set) var candidate: Tally = Tally()
-  public private(set) var baseline: Tally = Tally()
+  public private(set) var candidate: Tally = .init()
+  public private(set) var baseline: Tally = .init()
 
   public init() {}
 
@@ -54,8 +54,10 @@ public struct Judge: Hashable, Sendable, Codable {
     self.candidate.add(candidate)
     self.baseline.add(baseline)
     // A TCP connection may fail in a later step than it was opened in.
-    let (failed, othersFailed) = (Double(candidate.failures), Double(baseline.failures))
-    let (requests, others) = (max(Double(candidate.requests), failed), max(Double(baseline.requests), othersFailed))
+    let failed = Double(candidate.failures)
+    let othersFailed = Double(baseline.failures)
+    let requests = max(Double(candidate.requests), failed)
+    let others = max(Double(baseline.requests), othersFailed)
     guard requests > 0 else { return }
     let share = requests / (requests + others)
     for (index, ratio) in zip(sums.indices, Self.ratios) {
@@ -81,7 +83,8 @@ public struct Judge: Hashable, Sendable, Codable {
 
   init(from reader: inout ByteReader) throws(ByteError) {
     for index in sums.indices {
-      let (worse, over) = (Double(bitPattern: try reader.uint64()), Double(bitPattern: try reader.uint64()))
+      let worse = Double(bitPattern: try reader.uint64())
+      let over = Double(bitPattern: try reader.uint64())
       sums[index] = Sums(worse: worse.isFinite ? worse : 0, over: over.isFinite ? over : 0)
     }
     candidate = Tally(requests: try reader.varint(), failures: try reader.varint())
@@ -92,8 +95,12 @@ public struct Judge: Hashable, Sendable, Codable {
   /// promise, and a successor has to reach the sums of its predecessor.
   private static func logarithm(_ value: Double) -> Double {
     let ratio = (value.significand - 1) / (value.significand + 1)
-    var (series, divisor) = (0.0, 33.0)
-    while divisor > 0 { (series, divisor) = (series * ratio * ratio + 1 / divisor, divisor - 2) }
+    var series = 0.0
+    var divisor = 33.0
+    while divisor > 0 {
+      series = series * ratio * ratio + 1 / divisor
+      divisor -= 2
+    }
     return Double(value.exponent) * 0.693_147_180_559_945_3 + 2 * ratio * series
   }
 }

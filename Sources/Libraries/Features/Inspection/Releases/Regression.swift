@@ -34,10 +34,8 @@ public enum Regression: CaseIterable, Sendable {
   }
 
   private static func slowMilliseconds(beside baseline: AnswerCounts) -> Double {
-    let (wanted, bounds) = (
-      max(slow.millisecondsMin, slow.factor * (baseline.durations.percentile(0.9) ?? 0)),
-      RequestMetrics.durationScale.shownBounds
-    )
+    let wanted = max(slow.millisecondsMin, slow.factor * (baseline.durations.percentile(0.9) ?? 0))
+    let bounds = RequestMetrics.durationScale.shownBounds
     return bounds.first { $0 >= wanted } ?? bounds[bounds.count - 1]
   }
 
@@ -45,8 +43,10 @@ public enum Regression: CaseIterable, Sendable {
   public func isClear(_ candidate: AnswerCounts, beside baseline: AnswerCounts) -> Bool {
     let (worse, better) = tallies(candidate, baseline)
     guard worse.requests > 0, better.requests > 0 else { return false }
-    let (n, m) = (Double(worse.requests), Double(better.requests))
-    let (p, q) = (min(1, Double(worse.failures) / n), min(1, Double(better.failures) / m))
+    let n = Double(worse.requests)
+    let m = Double(better.requests)
+    let p = min(1, Double(worse.failures) / n)
+    let q = min(1, Double(better.failures) / m)
     guard p - q >= (self == .slowness ? 0.5 : Self.tolerance), p >= 1.4 * q else { return false }
     let pooled = (p * n + q * m) / (n + m)
     return (p - q) * (p - q) >= Self.significance * Self.significance * pooled * (1 - pooled) * (1 / n + 1 / m)
@@ -76,8 +76,8 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
 
   private var judges: [Judge] = Regression.allCases.map { _ in Judge() }
   /// All steps so far.
-  public private(set) var candidate: AnswerCounts = AnswerCounts()
-  public private(set) var baseline: AnswerCounts = AnswerCounts()
+  public private(set) var candidate: AnswerCounts = .init()
+  public private(set) var baseline: AnswerCounts = .init()
 
   init() {}
 
@@ -110,7 +110,8 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
-    (candidate, baseline) = (try AnswerCounts(from: &reader), try AnswerCounts(from: &reader))
+    candidate = try AnswerCounts(from: &reader)
+    baseline = try AnswerCounts(from: &reader)
     for index in judges.indices { judges[index] = try Judge(from: &reader) }
   }
 }

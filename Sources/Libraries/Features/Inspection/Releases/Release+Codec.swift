@@ -22,9 +22,12 @@ extension Release {
     message = try reader.text()
     let request = try reader.text()
     failedRequest = request.isEmpty ? nil : request
-    (written, baseline, candidate) = (try reader.selector(), try reader.selector(), try reader.selector())
+    written = try reader.selector()
+    baseline = try reader.selector()
+    candidate = try reader.selector()
     weight = try reader.count(max: 99)
-    (began, changed) = (try reader.moment(), try reader.moment())
+    began = try reader.moment()
+    changed = try reader.moment()
     let since = try reader.moment()
     unhealthySince = since == 0 ? nil : since
     judged = try reader.moment()

@@ -40,7 +40,7 @@ public struct Release: Hashable, Sendable {
   /// Since when the candidate has no healthy endpoint.
   public internal(set) var unhealthySince: UInt64?
   /// The sums up to and with the step `judged`.
-  public internal(set) var judges: ReleaseJudges = ReleaseJudges()
+  public internal(set) var judges: ReleaseJudges = .init()
   public internal(set) var judged: UInt64 = 0
   /// The attempts of those steps, by the node that made them.
   public internal(set) var callers: [String: UInt64] = [:]
@@ -49,7 +49,9 @@ public struct Release: Hashable, Sendable {
 
   /// - Parameter selector: of the Service; empty where there is none.
   public init(canary: String, selector: Selector) {
-    (self.canary, written, baseline) = (canary, selector, selector)
+    self.canary = canary
+    written = selector
+    baseline = selector
     phase = selector.isEmpty ? .initializing : .initialized
     if selector.isEmpty { message = "there is no Service with a selector" }
   }
@@ -80,8 +82,11 @@ public struct Release: Hashable, Sendable {
   /// This phase and weight with the counts and the sentence of a later judgement, which the log may never get.
   public func counted(as judged: Release) -> Release {
     var release = self
-    (release.judges, release.judged, release.callers) = (judged.judges, judged.judged, judged.callers)
-    (release.message, release.isReverted) = (judged.message, judged.isReverted)
+    release.judges = judged.judges
+    release.judged = judged.judged
+    release.callers = judged.callers
+    release.message = judged.message
+    release.isReverted = judged.isReverted
     return release
   }
 
@@ -112,8 +117,12 @@ public struct Release: Hashable, Sendable {
   /// Replaces a release that is under way.
   public mutating func begin(_ selector: Selector, at now: UInt64) {
     var next = Release(canary: canary, selector: primary)
-    (next.written, next.candidate, next.phase) = (written, selector, .waiting)
-    (next.began, next.changed, next.message) = (max(now, began + 1), now, "about to begin")
+    next.written = written
+    next.candidate = selector
+    next.phase = .waiting
+    next.began = max(now, began + 1)
+    next.changed = now
+    next.message = "about to begin"
     next.judged = max(1, CallSeriesSteps.step(at: now).number) - 1
     self = next
   }
@@ -130,5 +139,9 @@ public struct Release: Hashable, Sendable {
     written = baseline
   }
 
-  mutating func move(to phase: Phase, weight: Int, at now: UInt64) { (self.phase, self.weight, changed) = (phase, weight, now) }
+  mutating func move(to phase: Phase, weight: Int, at now: UInt64) {
+    self.phase = phase
+    self.weight = weight
+    changed = now
+  }
 }

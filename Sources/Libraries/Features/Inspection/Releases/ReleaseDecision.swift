@@ -34,7 +34,9 @@ public struct ReleaseDecision: Sendable {
   private let facts: Facts
 
   public init(_ stored: Release, _ plan: ReleasePlan, _ facts: Facts) {
-    (release, self.plan, self.facts) = (stored, plan, facts)
+    release = stored
+    self.plan = plan
+    self.facts = facts
     followSelector()
     // The facts are of the stored candidate: a new one is judged in the next round.
     if release.phase.isUnderWay, release.began == stored.began {
@@ -114,7 +116,8 @@ public struct ReleaseDecision: Sendable {
 
   private mutating func promote(because reason: String) {
     guard let harm = facts.harmOfPromotion else { return release.end(isPromoted: true, because: reason, at: facts.now) }
-    (release.message, release.unhealthySince) = ("the promotion waits: \(harm)", nil)
+    release.message = "the promotion waits: \(harm)"
+    release.unhealthySince = nil
   }
 
   private mutating func raise(to weight: Int) {
@@ -128,7 +131,8 @@ public struct ReleaseDecision: Sendable {
     guard elapsed(since: since) < plan.deadline else {
       return release.end(isPromoted: false, because: "\(lack) after \(plan.deadline.components.seconds) s", at: facts.now)
     }
-    (release.unhealthySince, release.message) = (since, "\(lack), and gets no requests")
+    release.unhealthySince = since
+    release.message = "\(lack), and gets no requests"
   }
 
   private var verdict: Verdict { release.judges.verdict(at: release.weight, plan, release.names) }
@@ -153,7 +157,8 @@ public struct ReleaseDecision: Sendable {
   /// The names of the callers among some nodes, if these made a fifth of the attempts.
   private func weighty(_ nodes: Set<String>) -> String? {
     let own = release.callers.filter { nodes.contains($0.key) }
-    let (part, whole) = (own.values.reduce(0.0) { $0 + Double($1) }, release.callers.values.reduce(0.0) { $0 + Double($1) })
+    let part = own.values.reduce(0.0) { $0 + Double($1) }
+    let whole = release.callers.values.reduce(0.0) { $0 + Double($1) }
     return part > 0 && part * 5 >= whole ? Self.list(Array(own.keys)) : nil
   }
 

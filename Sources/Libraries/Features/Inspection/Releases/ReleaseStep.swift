@@ -10,11 +10,15 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
     public var answers: AnswerCounts?
 
     public init(attempts: UInt32 = 0, failed: UInt32 = 0, slow: UInt32 = 0, answers: AnswerCounts? = nil) {
-      (self.attempts, self.failed, self.slow, self.answers) = (attempts, failed, slow, answers)
+      self.attempts = attempts
+      self.failed = failed
+      self.slow = slow
+      self.answers = answers
     }
 
     public init(_ counts: ReleaseCounts.Side) {
-      let (redirects, rejections) = (UInt64(counts.redirects), UInt64(counts.rejections))
+      let redirects = UInt64(counts.redirects)
+      let rejections = UInt64(counts.rejections)
       let answers = AnswerCounts(
         successes: UInt64(counts.attempts &- counts.failed &- counts.redirects &- counts.rejections), redirects: redirects,
         rejections: rejections, durations: DurationCounts(counts.durations))
@@ -26,7 +30,9 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
 
     fileprivate mutating func add(_ other: Side) {
       func sum(_ a: UInt32, _ b: UInt32) -> UInt32 { UInt32(clamping: UInt64(a) + UInt64(b)) }
-      (attempts, failed, slow) = (sum(attempts, other.attempts), sum(failed, other.failed), sum(slow, other.slow))
+      attempts = sum(attempts, other.attempts)
+      failed = sum(failed, other.failed)
+      slow = sum(slow, other.slow)
       var all = answers ?? AnswerCounts()
       all.add(other.answers ?? AnswerCounts())
       answers = all
@@ -38,7 +44,9 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
   public var primary: Side
 
   public init(number: UInt64, canary: Side = Side(), primary: Side = Side()) {
-    (self.number, self.canary, self.primary) = (number, canary, primary)
+    self.number = number
+    self.canary = canary
+    self.primary = primary
   }
 
   public var attempts: UInt64 { UInt64(canary.attempts) + UInt64(primary.attempts) }
@@ -51,13 +59,16 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
 
 /// The judges of a release's two metrics, and of its comparison with the baseline.
 public struct ReleaseJudges: Hashable, Sendable, Codable {
-  public private(set) var failures: Judge = Judge()
-  public private(set) var slowness: Judge = Judge()
-  public internal(set) var regressions: RegressionJudges = RegressionJudges()
+  public private(set) var failures: Judge = .init()
+  public private(set) var slowness: Judge = .init()
+  public internal(set) var regressions: RegressionJudges = .init()
 
   public init() {}
 
-  init(failures: Judge, slowness: Judge) { (self.failures, self.slowness) = (failures, slowness) }
+  init(failures: Judge, slowness: Judge) {
+    self.failures = failures
+    self.slowness = slowness
+  }
 
   public mutating func observe(_ step: ReleaseStep, failureLimit: Double) {
     failures.observe(candidate: step.canary.failures, baseline: step.primary.failures, limit: failureLimit)
@@ -85,8 +96,8 @@ public struct ReleaseReport: Hashable, Sendable, Codable {
 
 /// One node's last 15 minutes of a release, and its own judgement, which needs no leader.
 public struct ReleaseCounters: Sendable {
-  private var report: ReleaseReport = ReleaseReport()
-  private var judges: ReleaseJudges = ReleaseJudges()
+  private var report: ReleaseReport = .init()
+  private var judges: ReleaseJudges = .init()
 
   public init() {}
 
@@ -101,7 +112,10 @@ public struct ReleaseCounters: Sendable {
 
   /// At a new weight: the counts of all nodes outweigh those of one.
   public mutating func resume() {
-    if report.hasStopped { (report.hasStopped, judges) = (false, ReleaseJudges()) }
+    if report.hasStopped {
+      report.hasStopped = false
+      judges = ReleaseJudges()
+    }
   }
 
   public func report(after step: UInt64) -> ReleaseReport {

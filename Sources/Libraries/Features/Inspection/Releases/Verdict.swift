@@ -42,7 +42,8 @@ extension Judge {
 
 extension ReleaseJudges {
   func verdict(at weight: Int, _ plan: ReleasePlan, _ names: (baseline: String, candidate: String)) -> Verdict {
-    let (place, otherPlace) = ("on \(names.candidate)", "on \(names.baseline)")
+    let place = "on \(names.candidate)"
+    let otherPlace = "on \(names.baseline)"
     var verdict = verdictOfLimits(at: weight, plan, names)
     if let (regression, takesBack) = regressions.objection, verdict.decision != .takeBack {
       let counts = regression.sentence(regressions.candidate, place, beside: regressions.baseline, otherPlace)

@@ -14,8 +14,12 @@ public struct WorkloadStops: Sendable, Equatable {
   /// - Parameter workloads: those that serve now.
   public mutating func observe(_ workloads: Set<String>, at now: UInt64) {
     let gone: Int = serving.subtracting(workloads).count
-    if gone > 0 { (count, latest) = (count + gone, now) }
-    (serving, mostServing) = (workloads, max(mostServing, workloads.count))
+    if gone > 0 {
+      count += gone
+      latest = now
+    }
+    serving = workloads
+    mostServing = max(mostServing, workloads.count)
   }
 
   func isCrashing(beside other: WorkloadStops) -> Bool { count > other.count + Self.restartsAllowed * mostServing }

@@ -21,7 +21,10 @@ public struct RequestCause: Hashable, Sendable, Codable {
     let telling = hop.failing
     let words = CauseWords(hop, telling)
     let (kind, sentence, next) = telling.hasFailed ? words.failure : words.delay
-    (self.kind, self.sentence, self.next, self.hop) = (kind, sentence, next, index)
+    self.kind = kind
+    self.sentence = sentence
+    self.next = next
+    self.hop = index
   }
 }
 

@@ -46,7 +46,8 @@ public struct RequestStory: Hashable, Sendable, Codable {
     let first = all.indices.first { parents[$0] == nil }.map { all[$0].began } ?? 0
     func add(_ index: Int, depth: Int, start: UInt64) {
       var hop = all[index]
-      (hop.depth, hop.start) = (depth, start)
+      hop.depth = depth
+      hop.start = start
       hops.append(hop)
       let children = all.indices.filter { parents[$0] == index }.sorted { all[$0].began < all[$1].began }
       for child in children { add(child, depth: depth + 1, start: start + all[index].offset(of: all[child])) }
@@ -84,7 +85,8 @@ extension RequestStory.Hop {
   }
 
   fileprivate func distance(to sight: SeenRequest) -> UInt64 {
-    let (from, to) = (request.began, request.ended)
+    let from = request.began
+    let to = request.ended
     return sight.request.began < from ? from - sight.request.began : sight.request.began > to ? sight.request.began - to : 0
   }
 

@@ -55,7 +55,8 @@ extension MetricsReader.Seen {
 
   /// A failed connection is counted when it ends, since its outcome is not known before.
   fileprivate mutating func connections(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
-    let (opened, closed) = (UInt64(growth(0, to: cells[0])), UInt64(growth(1, to: cells[1])))
+    let opened = UInt64(growth(0, to: cells[0]))
+    let closed = UInt64(growth(1, to: cells[1]))
     return CallNumbers(requests: opened, failures: outcome.call.failure == nil ? 0 : closed)
   }
 }

@@ -54,7 +54,9 @@ public struct RecentCalls: Hashable, Sendable {
       call.latest = try CallNumbers(from: &reader)
       call.minute = try CallNumbers(from: &reader)
       let all = try CallNumbers(from: &reader)
-      (call.requests, call.failures, call.usual) = (all.requests, all.failures, all.durations)
+      call.requests = all.requests
+      call.failures = all.failures
+      call.usual = all.durations
       let failing = try reader.varint()
       call.stepsFailing = failing == 0 ? nil : failing - 1
       let fault = CallFault(packed: try reader.uint32(), status: try reader.uint16())

@@ -23,8 +23,8 @@ public struct AdvertisementChannel: Sendable {
   public var isDraining: Bool = false
 
   private let limits: NewsLimits
-  private var frames: FrameBuffer = FrameBuffer()
-  private var staged: SiteAdvertisement = SiteAdvertisement()
+  private var frames: FrameBuffer = .init()
+  private var staged: SiteAdvertisement = .init()
   private var serviceSizes: [String: Int] = [:]
   private var serviceBytes: Int = 0
   private var authorityBytes: Int = 0
@@ -41,7 +41,11 @@ public struct AdvertisementChannel: Sendable {
 
   /// - Parameter limits: of the peer's news.
   public init(isDialler: Bool, own: SiteAdvertisement, limits: NewsLimits, at now: Instant) {
-    (self.isDialler, self.own, self.limits, heardAt, pingAt) = (isDialler, own, limits, now, now)
+    self.isDialler = isDialler
+    self.own = own
+    self.limits = limits
+    heardAt = now
+    pingAt = now
   }
 
   /// Bytes on another connection of the same link count, too: a full line delays pings.
@@ -58,7 +62,8 @@ public struct AdvertisementChannel: Sendable {
     if let number = pong.take() { add(.pong, [number]) }
     if isDialler, now >= pingAt {
       let number: UInt8 = (pings.last?.number ?? 0) &+ 1
-      (pings, pingAt) = (pings.suffix(Self.samplesKept) + [(number, now)], now + SiteLimits.pingInterval)
+      pings = pings.suffix(Self.samplesKept) + [(number, now)]
+      pingAt = now + SiteLimits.pingInterval
       add(.ping, [number] + ByteWriter.bytes { $0.count(roundTrip.map { $0 + 1 } ?? 0) })
     }
     if let kind = farewell.take() { add(kind) }
@@ -95,11 +100,11 @@ public struct AdvertisementChannel: Sendable {
   }
 
   private mutating func take(_ kind: Kind, _ body: [UInt8], at now: Instant) throws(ByteError) {
-    var reader: ByteReader = ByteReader(body)
+    var reader = ByteReader(body)
     switch kind {
     case .ping:
       pong = try reader.uint8()
-      let told: Int = Int(UInt16(clamping: try reader.varint()))
+      let told = Int(UInt16(clamping: try reader.varint()))
       if !isDialler, told > 0 { roundTrip = told - 1 }
     case .pong:
       let number: UInt8 = try reader.uint8()
@@ -109,20 +114,21 @@ public struct AdvertisementChannel: Sendable {
       samples = samples.suffix(Self.samplesKept) + [Int((now - ping.sentAt).inMilliseconds)]
       roundTrip = samples.min()
     case .service:
-      let service: ExportedService = try ExportedService(decoding: body)
+      let service = try ExportedService(decoding: body)
       staged.services[service.id] = service
       serviceBytes += body.count - (serviceSizes.updateValue(body.count, forKey: service.id) ?? 0)
     case .noService:
-      let id: String = String(decoding: body, as: UTF8.self)
+      let id = String(decoding: body, as: UTF8.self)
       staged.services[id] = nil
       serviceBytes -= serviceSizes.removeValue(forKey: id) ?? 0
     case .authority:
-      let authority: SiteAuthority = try SiteAuthority(decoding: body)
+      let authority = try SiteAuthority(decoding: body)
       if staged.trust.authorities.insert(authority).inserted { authorityBytes += authority.bytes.count }
     case .noAuthority: authorityBytes -= staged.trust.authorities.remove(try SiteAuthority(decoding: body))?.bytes.count ?? 0
     case .commit:
       guard serviceBytes <= limits.serviceBytes else { throw .tooLong }
-      (staged.trust.version, staged.addresses) = (try reader.varint(), try reader.borderAddresses())
+      staged.trust.version = try reader.varint()
+      staged.addresses = try reader.borderAddresses()
       news = staged
     case .leaving: isPeerLeaving = true
     case .removed: isRemoved = true

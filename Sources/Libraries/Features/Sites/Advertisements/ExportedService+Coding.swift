@@ -18,8 +18,9 @@ extension ExportedService {
   }
 
   package init(decoding bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
-    let (namespace, name): (DNSLabel, DNSLabel) = (try reader.dnsLabel(), try reader.dnsLabel())
+    var reader = ByteReader(bytes)
+    let namespace = try reader.dnsLabel()
+    let name = try reader.dnsLabel()
     let ports: [Service.Port] = try reader.items(max: SiteLimits.portsMax) { reader throws(ByteError) in
       Service.Port(
         number: try reader.uint16(), name: try reader.plainText(max: DNSLabel.bytesMax),
@@ -34,9 +35,10 @@ extension ExportedService {
 
   /// The same service several times, with as many of the workloads each as fit into a row.
   var parts: [ExportedService] {
-    let empty: ExportedService = ExportedService(namespace: namespace, name: name, ports: ports, workloads: [])
+    let empty = ExportedService(namespace: namespace, name: name, ports: ports, workloads: [])
     let capacity: Int = SiteLimits.rowBytesMax - empty.bytes.count
-    var (parts, room): ([ExportedService], Int) = ([empty], capacity)
+    var parts: [ExportedService] = [empty]
+    var room = capacity
     for workload in workloads {
       let size: Int = FrameBuffer.frame(workload.bytes).count
       if size > room {
@@ -65,7 +67,7 @@ extension ExportedService.Workload {
   }
 
   fileprivate init(decoding bytes: ArraySlice<UInt8>, portCount: Int) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     self.init(
       name: try reader.dnsLabel().string, node: try reader.dnsLabel(), serviceAccount: try reader.dnsLabel().string,
       labels: [:],

@@ -3,7 +3,7 @@ import SnapshotModel
 
 /// All that one site tells another.
 public struct SiteAdvertisement: Sendable, Equatable {
-  public var trust: SiteTrust = SiteTrust()
+  public var trust: SiteTrust = .init()
   /// Of its live borders that listen.
   public var addresses: [BorderAddress] = []
   /// By `ExportedService.id`.
@@ -16,7 +16,8 @@ public struct SiteAdvertisement: Sendable, Equatable {
   /// - Parameter exports: in the order in which they get room.
   public mutating func export(_ exports: [ExportedService], within limits: NewsLimits) -> [String] {
     let before: [String: ExportedService] = services
-    var (room, problems): (Int, [String]) = (limits.serviceBytes, [])
+    var room = limits.serviceBytes
+    var problems: [String] = []
     services = [:]
     for service in exports {
       let bytes: [UInt8] = service.bytes
@@ -63,7 +64,10 @@ public struct SiteAuthority: Sendable, Hashable {
   public let certificate: [UInt8]
   public let holder: Holder
 
-  public init(_ certificate: [UInt8], of holder: Holder) { (self.certificate, self.holder) = (certificate, holder) }
+  public init(_ certificate: [UInt8], of holder: Holder) {
+    self.certificate = certificate
+    self.holder = holder
+  }
 
   public var bytes: [UInt8] {
     ByteWriter.bytes { writer in
@@ -80,7 +84,7 @@ public struct SiteAuthority: Sendable, Hashable {
   }
 
   public init(decoding bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     certificate = Array(try reader.lengthPrefixed(max: SiteLimits.certificateBytesMax))
     switch try reader.uint8() {
     case 0: holder = .controlNode

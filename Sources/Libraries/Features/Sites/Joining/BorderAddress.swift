@@ -17,7 +17,8 @@ public struct BorderAddress: Sendable, Hashable, CustomStringConvertible {
     guard host.utf8.count <= SiteLimits.hostBytesMax, isName || AddressForm.isAddress(host),
       AddressForm.isIPv6(host) == text.hasPrefix("["), AddressForm.parse(host)?.contains(where: { $0 != 0 }) != false
     else { return nil }
-    (self.host, self.port) = (AddressForm.canonical(host), port)
+    self.host = AddressForm.canonical(host)
+    self.port = port
   }
 
   public var description: String { AddressForm.hostPort(host, port) }

@@ -18,7 +18,10 @@ public struct BorderHello: Sendable, Hashable {
   public var proof: [UInt8] = []
 
   public init(site: DNSLabel, trustDomain: String, link: UInt64, lane: Lane) {
-    (self.site, self.trustDomain, self.link, self.lane) = (site, trustDomain, link, lane)
+    self.site = site
+    self.trustDomain = trustDomain
+    self.link = link
+    self.lane = lane
   }
 
   /// The part that proofs cover.
@@ -34,11 +37,13 @@ public struct BorderHello: Sendable, Hashable {
   public var bytes: [UInt8] { claims + FrameBuffer.frame(wrappedKey) + FrameBuffer.frame(proof) }
 
   public init(decoding bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
-    (site, trustDomain, link, lane) = (
-      try reader.dnsLabel(), try reader.trustDomain(), try reader.uint64(), try reader.choice()
-    )
-    (wrappedKey, proof) = (try reader.secret(), try reader.secret())
+    var reader = ByteReader(bytes)
+    site = try reader.dnsLabel()
+    trustDomain = try reader.trustDomain()
+    link = try reader.uint64()
+    lane = try reader.choice()
+    wrappedKey = try reader.secret()
+    proof = try reader.secret()
   }
 }
 
@@ -55,7 +60,7 @@ public enum BorderWelcome: Sendable, Hashable {
   }
 
   public init(decoding bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     self = try reader.bool() ? .accepted(proof: try reader.secret()) : .refused(try reader.choice())
   }
 }

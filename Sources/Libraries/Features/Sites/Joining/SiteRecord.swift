@@ -19,7 +19,9 @@ public struct SiteRecord: Sendable, Hashable {
   public var expiresAt: UInt64 = 0
 
   public init(name: DNSLabel, relation: RemoteSite.Relation, trustDomain: String?) {
-    (self.name, self.relation, self.trustDomain) = (name, relation, trustDomain)
+    self.name = name
+    self.relation = relation
+    self.trustDomain = trustDomain
   }
 
   public var isInvited: Bool { sealedKey.isEmpty }
@@ -42,11 +44,15 @@ public struct SiteRecord: Sendable, Hashable {
   }
 
   public init(decoding bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
-    (name, relation) = (try reader.dnsLabel(), try reader.choice())
+    var reader = ByteReader(bytes)
+    name = try reader.dnsLabel()
+    relation = try reader.choice()
     trustDomain = try reader.bool() ? try reader.trustDomain() : nil
-    (addresses, guestExports) = (try reader.borderAddresses(), try reader.plainTexts(max: NewsLimits.guest.services))
-    (sealedKey, sealedSecret, expiresAt) = (try reader.secret(), try reader.secret(), try reader.varint())
+    addresses = try reader.borderAddresses()
+    guestExports = try reader.plainTexts(max: NewsLimits.guest.services)
+    sealedKey = try reader.secret()
+    sealedSecret = try reader.secret()
+    expiresAt = try reader.varint()
   }
 }
 

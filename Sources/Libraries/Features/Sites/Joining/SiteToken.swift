@@ -16,8 +16,12 @@ public struct SiteToken: Sendable, Hashable {
   public init(
     host: DNSLabel, hostDomain: String, addresses: [BorderAddress], invited: DNSLabel, guestExports: [String]?, secret: [UInt8]
   ) {
-    (self.host, self.hostDomain, self.addresses) = (host, hostDomain, addresses)
-    (self.invited, self.guestExports, self.secret) = (invited, guestExports, secret)
+    self.host = host
+    self.hostDomain = hostDomain
+    self.addresses = addresses
+    self.invited = invited
+    self.guestExports = guestExports
+    self.secret = secret
   }
 
   /// The trust domain of an invited guest.
@@ -41,8 +45,10 @@ public struct SiteToken: Sendable, Hashable {
   }
 
   package init(decoding bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
-    (host, hostDomain, addresses) = (try reader.dnsLabel(), try reader.trustDomain(), try reader.borderAddresses())
+    var reader = ByteReader(bytes)
+    host = try reader.dnsLabel()
+    hostDomain = try reader.trustDomain()
+    addresses = try reader.borderAddresses()
     invited = try reader.dnsLabel()
     guestExports = try reader.bool() ? try reader.plainTexts(max: NewsLimits.guest.services) : nil
     secret = Array(try reader.bytes(count: SiteLimits.keyBytes))

@@ -13,9 +13,12 @@ public enum BorderRow: Sendable, Equatable {
     public let site: String
     public let name: String
 
-    public init(site: String, name: String = "") { (self.site, self.name) = (site, name) }
+    public init(site: String, name: String = "") {
+      self.site = site
+      self.name = name
+    }
 
-    public static let border: Key = Key(site: "")
+    public static let border: Key = .init(site: "")
 
     public static func < (a: Key, b: Key) -> Bool { (a.site, a.name) < (b.site, b.name) }
   }
@@ -41,14 +44,17 @@ public enum BorderRow: Sendable, Equatable {
   }
 
   public init(decoding bytes: [UInt8], at key: Key) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     if key == .border {
       self = .border(
         BorderStatus(address: try reader.borderAddresses().first, problem: try reader.string(max: SiteLimits.problemBytesMax)))
     } else if key.name.isEmpty {
-      var status: LinkStatus = LinkStatus()
-      (status.isConnected, status.paths, status.roundTrip) = (try reader.bool(), try reader.uint64(), Int(try reader.uint16()))
-      (status.heardAt, status.isRefused) = (try reader.varint(), try reader.bool())
+      var status = LinkStatus()
+      status.isConnected = try reader.bool()
+      status.paths = try reader.uint64()
+      status.roundTrip = Int(try reader.uint16())
+      status.heardAt = try reader.varint()
+      status.isRefused = try reader.bool()
       status.problem = try reader.string(max: SiteLimits.problemBytesMax)
       self = .link(status)
     } else {
@@ -68,7 +74,10 @@ public struct BorderStatus: Sendable, Equatable {
   /// Empty without one.
   public var problem: String
 
-  public init(address: BorderAddress?, problem: String) { (self.address, self.problem) = (address, problem) }
+  public init(address: BorderAddress?, problem: String) {
+    self.address = address
+    self.problem = problem
+  }
 }
 
 /// How one border stands with another site. At rest nothing in it changes.

@@ -47,8 +47,12 @@ public struct BorderRows: Sendable {
     let wanted: [String] = services.keys.filter { site.relation != .guest || site.guestExports.contains($0) }.sorted()
     let known: Set<String> = Set(wanted.filter { rows[key($0, part: 0)] != nil })
     let bytesBefore: Int = sizes.values.reduce(0, +)
-    for key in sizes.keys where key.site == site.name.string { (rows[key], sizes[key]) = (nil, nil) }
-    var (bytes, leftOut): (Int, [String]) = (sizes.values.reduce(0, +), [])
+    for key in sizes.keys where key.site == site.name.string {
+      rows[key] = nil
+      sizes[key] = nil
+    }
+    var bytes = sizes.values.reduce(0, +)
+    var leftOut: [String] = []
     for id in wanted.filter(known.contains) + wanted.filter({ !known.contains($0) }) {
       let parts: [ExportedService] = services[id]?.parts ?? []
       let counts: [Int] = parts.map(\.bytes.count)
@@ -59,7 +63,8 @@ public struct BorderRows: Sendable {
       }
       bytes = counts.reduce(bytes, +)
       for part in parts.indices {
-        (rows[key(id, part: part)], sizes[key(id, part: part)]) = (.service(parts[part]), counts[part])
+        rows[key(id, part: part)] = .service(parts[part])
+        sizes[key(id, part: part)] = counts[part]
       }
     }
     if bytes < bytesBefore { imports = imports.filter { $0.value.problem == nil } }
@@ -77,8 +82,9 @@ public struct BorderRows: Sendable {
     ByteWriter.bytes { writer in
       for (key, var row) in rows where key != .border {
         if case .link(let status) = row {
-          var silent: LinkStatus = LinkStatus()
-          (silent.roundTrip, silent.heardAt) = (status.roundTrip, status.isConnected ? now : status.heardAt)
+          var silent = LinkStatus()
+          silent.roundTrip = status.roundTrip
+          silent.heardAt = status.isConnected ? now : status.heardAt
           row = .link(silent)
         }
         writer.string(key.site)
@@ -89,9 +95,9 @@ public struct BorderRows: Sendable {
   }
 
   public init(saved bytes: [UInt8]) throws(ByteError) {
-    var reader: ByteReader = ByteReader(bytes)
+    var reader = ByteReader(bytes)
     while !reader.isAtEnd {
-      let key: BorderRow.Key = BorderRow.Key(
+      let key = BorderRow.Key(
         site: try reader.dnsLabel().string, name: try reader.plainText(max: DNSLabel.bytesMax))
       let body: [UInt8] = Array(try reader.lengthPrefixed(max: 2 * SiteLimits.rowBytesMax))
       rows[key] = try BorderRow(decoding: body, at: key)

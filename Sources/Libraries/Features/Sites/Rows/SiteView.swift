@@ -9,12 +9,13 @@ public struct SiteView: Sendable, Equatable {
   public struct Report: Sendable {
     public let border: NodeName
     public let isLive: Bool
-    var status: LinkStatus = LinkStatus()
+    var status: LinkStatus = .init()
     var services: [String: ExportedService] = [:]
 
     /// - Parameter rows: in the order of their keys.
     public init(of border: NodeName, isLive: Bool, rows: [BorderRow]) {
-      (self.border, self.isLive) = (border, isLive)
+      self.border = border
+      self.isLive = isLive
       for row in rows {
         switch row {
         case .link(let status): self.status = status
@@ -52,7 +53,8 @@ public struct SiteView: Sendable, Equatable {
     idleBorders = connected.isEmpty ? [:] : Dictionary(uniqueKeysWithValues: idle.map { ($0.border, $0.status.problem) })
     let latest: Report? = idle.max { $0.status.heardAt < $1.status.heardAt } ?? reports.first
     status = (connected.min { $0.status.roundTrip < $1.status.roundTrip } ?? latest)?.status ?? LinkStatus()
-    (status.isConnected, status.paths) = (!connected.isEmpty, connected.reduce(0) { $0 &+ $1.status.paths })
+    status.isConnected = !connected.isEmpty
+    status.paths = connected.reduce(0) { $0 &+ $1.status.paths }
     var found: [String: ExportedService] = [:]
     for report in connected { found.merge(report.services) { $1.healthyCount > $0.healthyCount ? $1 : $0 } }
     if connected.isEmpty {
@@ -76,7 +78,7 @@ public struct SiteView: Sendable, Equatable {
 
   public var imports: [ImportedService] {
     guard let domain = record.trustDomain else { return [] }
-    let site: RemoteSite = RemoteSite(
+    let site = RemoteSite(
       name: record.name, trustDomain: domain, relation: record.relation, distance: status.roundTrip / Self.distanceMilliseconds,
       isReachable: status.isConnected)
     return services.map { ImportedService($0, from: site) }
@@ -84,7 +86,8 @@ public struct SiteView: Sendable, Equatable {
 
   /// A guest that is away is no problem.
   public func problems(atMilliseconds now: UInt64) -> [String] {
-    let (name, reason): (DNSLabel, String) = (record.name, status.problem.isEmpty ? "" : ": \(status.problem)")
+    let name = record.name
+    let reason: String = status.problem.isEmpty ? "" : ": \(status.problem)"
     switch state(atMilliseconds: now) {
     case .invited, .expired: return []
     case .connected:

@@ -43,7 +43,10 @@ private struct ToldObjects {
   mutating func catchUp(
     with control: ControlState, _ filter: ObjectFilter, _ status: ObjectStatus
   ) -> [ObjectEvent] {
-    defer { (revision, addresses) = (control.revision, control.addresses) }
+    defer {
+      revision = control.revision
+      addresses = control.addresses
+    }
     let written = written(with: control, filter, status)
     return addresses == control.addresses ? written : written + addressed(with: control, status)
   }

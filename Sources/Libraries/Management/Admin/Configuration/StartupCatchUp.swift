@@ -16,7 +16,7 @@ public actor StartupCatchUp: NodeComponent {
   /// How long those who ask for the configuration wait after the start: several elections.
   private static let timeout: Duration = .seconds(2)
   /// For each attempt: a leader that all nodes ask at once is slow, and no quicker for being asked again.
-  private static let attempts: Backoff = Backoff(from: timeout, upTo: .seconds(16))
+  private static let attempts: Backoff = .init(from: timeout, upTo: .seconds(16))
   /// Between two attempts while nobody leads.
   private static let interval: Duration = .milliseconds(100)
 

@@ -14,7 +14,8 @@ public final class Dashboard: Sendable {
 
   /// - Parameter directory: the node's data directory.
   init(directory: String, clock: WallClock) {
-    (sessionFile, self.clock) = ("\(directory)/dashboard-sessions", clock)
+    sessionFile = "\(directory)/dashboard-sessions"
+    self.clock = clock
     let stored = StoredSession.all(in: sessionFile)
     sessions.withLock { $0.restore(stored, at: .now, clock.milliseconds()) }
   }

@@ -25,8 +25,8 @@ public struct DashboardServer: Sendable {
     } else if request.method != "GET", request.path != "/api/explain" {
       response = HTTPResponse(status: 403, text: "{\"message\":\"this page is read-only\"}\n", type: "application/json")
     } else {
-      let nobody: AuditedClient = AuditedClient(PeerCredentials(process: 0, user: .max, group: .max), login: nil)
-      let routes: DashboardRoutes = DashboardRoutes(node: node, viewer: DashboardViewer(client: nobody, isReadOnly: true))
+      let nobody = AuditedClient(PeerCredentials(process: 0, user: .max, group: .max), login: nil)
+      let routes = DashboardRoutes(node: node, viewer: DashboardViewer(client: nobody, isReadOnly: true))
       do { response = try await routes.respond(to: request) } catch { response = AdminFailure(error).response }
       response.headers.append(HTTPField("cache-control", "no-store"))
     }

@@ -55,7 +55,8 @@ struct DashboardSessions {
     if equals.count >= DashboardLimits.sessionsMax, let oldest = equals.min(by: { $0.value.used < $1.value.used })?.key {
       sessions[oldest] = nil
     }
-    let (cookie, key) = (Self.secret(&random), Self.secret(&random))
+    let cookie = Self.secret(&random)
+    let key = Self.secret(&random)
     sessions[Self.hash(cookie)] = Session(viewer: known.viewer, key: Self.hash(key), begun: now, used: now)
     return (cookie, key)
   }

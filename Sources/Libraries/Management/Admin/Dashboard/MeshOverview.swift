@@ -51,13 +51,18 @@ actor OverviewCache {
     features: ServedFeatures, clock: WallClock
   ) {
     self.features = features
-    (self.collection, self.cluster, self.proxy, self.snapshots, self.clock) = (collection, cluster, proxy, snapshots, clock)
+    self.collection = collection
+    self.cluster = cluster
+    self.proxy = proxy
+    self.snapshots = snapshots
+    self.clock = clock
   }
 
   func overview() async -> MeshOverview {
     await updateGuards()
     let traffic = await collection.traffic()
-    let (snapshot, view) = (proxy.snapshot, cluster.view)
+    let snapshot = proxy.snapshot
+    let view = cluster.view
     let known = Known(
       revision: snapshot?.revision ?? 0, registry: snapshot?.registryVersion ?? 0, members: view.members.map(\.state))
     let state = State(traffic: traffic.number, known: known)

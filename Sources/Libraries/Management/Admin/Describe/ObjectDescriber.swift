@@ -13,7 +13,8 @@ struct ObjectDescriber {
     }
     let snapshot = serving.snapshot
     let reachable = serving.reachablePorts(.ofThisHost)
-    let (name, namespace) = (query["name"] ?? "", query["namespace"] ?? "default")
+    let name = query["name"] ?? ""
+    let namespace = query["namespace"] ?? "default"
     switch query["kind"] {
     case "service", "svc", "services":
       let found = snapshot.firstService { service in

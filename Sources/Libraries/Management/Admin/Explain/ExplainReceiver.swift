@@ -35,7 +35,8 @@ struct ExplainReceiver {
           let port = UInt16(endpoint.address[endpoint.address.index(after: colon)...])
         else { continue }
         var receiver = outside
-        (receiver.address, receiver.port) = (AddressForm.unbracketed(endpoint.address[..<colon]), port)
+        receiver.address = AddressForm.unbracketed(endpoint.address[..<colon])
+        receiver.port = port
         if let name = endpoint.workload, let node = endpoint.node {
           receiver.workload = (name, node)
           if !target.isUDP { receiver.declared = declaration(of: cluster, snapshot) }

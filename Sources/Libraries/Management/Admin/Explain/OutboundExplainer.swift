@@ -61,7 +61,8 @@ struct OutboundExplainer {
       }
       return explanation
     }
-    let (names, workloads) = (NameTable(table, in: snapshot), WorkloadAddresses.onThisHost(snapshot))
+    let names = NameTable(table, in: snapshot)
+    let workloads = WorkloadAddresses.onThisHost(snapshot)
     let all = (addresses ?? []).map {
       CapturedDestination($0.bytes, text: $0.description, port: called.port, in: names, workloads)
     }
@@ -103,7 +104,8 @@ struct OutboundExplainer {
       let addresses = await lookup.addresses(ofOutside: host) ?? []
       let requests = addresses.map { TCPRequest(to: $0, port: called.port) }
       if let listed = requests.first(where: { EntryLookup.isListed($0, in: table) }) {
-        (called.host, called.address) = (listed.host, listed.address)
+        called.host = listed.host
+        called.address = listed.address
       }
     }
     var explanation = explain(target, to: called)

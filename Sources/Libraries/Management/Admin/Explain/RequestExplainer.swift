@@ -82,7 +82,8 @@ struct RequestExplainer {
     _ request: ExplainRequest, _ target: ExplainTarget, _ routed: Explanation, from caller: ExplainCaller,
     _ snapshot: MeshSnapshot
   ) async -> ExplainAnswer {
-    var (explanation, caller) = (routed, caller)
+    var explanation = routed
+    var caller = caller
     caller.isForeign = await node.snapshots.trustedDomains?.isForeign(caller.identity.trustDomain) == true
     if caller.isForeign, let cluster = SiteExplainer(node: node).cluster(of: target, in: request.namespace, snapshot) {
       explanation.arrive(at: cluster, snapshot)
@@ -122,7 +123,8 @@ struct RequestExplainer {
     _ snapshot: MeshSnapshot
   ) async -> [(place: Explanation.Place, limits: [Explanation.RateLimitView])] {
     var places: [(place: Explanation.Place, limits: [Explanation.RateLimitView])] = []
-    var (borrowed, lenders) = (BorrowedKeySets(), Set<String>())
+    var borrowed = BorrowedKeySets()
+    var lenders = Set<String>()
     for receiver in receivers {
       var delivered = target
       delivered.head = explanation.delivered(target.head)

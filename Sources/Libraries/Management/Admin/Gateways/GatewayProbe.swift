@@ -17,7 +17,10 @@ public struct GatewayProbeRequest: Codable, Sendable {
   /// The `https` URL to request; nil only looks at the Gateway's ports.
   public let url: String?
 
-  public init(gateway: String, url: String?) { (self.gateway, self.url) = (gateway, url) }
+  public init(gateway: String, url: String?) {
+    self.gateway = gateway
+    self.url = url
+  }
 }
 
 /// What the gateways of one node do with the request.
@@ -47,7 +50,10 @@ struct GatewayProbe {
     let step: GatewayProbeResult.Step
     let reason: String
 
-    init(_ step: GatewayProbeResult.Step, _ reason: String) { (self.step, self.reason) = (step, reason) }
+    init(_ step: GatewayProbeResult.Step, _ reason: String) {
+      self.step = step
+      self.reason = reason
+    }
   }
 
   /// Of one request. An application may be slow at its first.
@@ -67,7 +73,7 @@ struct GatewayProbe {
   }
 
   func here(_ request: GatewayProbeRequest) async -> GatewayProbeResult {
-    var result: GatewayProbeResult = GatewayProbeResult(node: node.name.string)
+    var result = GatewayProbeResult(node: node.name.string)
     guard let serving = await node.snapshots.serving else { return result }
     do throws(Failure) {
       if let port = serving.unopened.first(where: { $0.gateways.contains(request.gateway) }) {
@@ -92,7 +98,10 @@ struct GatewayProbe {
           .gateway,
           "the gateway answers \(response.status): \(String(decoding: response.body.prefix { $0 != 0x0A }, as: UTF8.self))")
       }
-    } catch { (result.failedStep, result.reason) = (error.step, error.reason) }
+    } catch {
+      result.failedStep = error.step
+      result.reason = error.reason
+    }
     return result
   }
 
@@ -107,12 +116,13 @@ struct GatewayProbe {
       let address = (listener.bind ?? node.settings.hosts.all.first).flatMap({ IPAddress($0) }),
       let local = try? HTTPURL(parsing: "https://\(url.host):\(listener.port)\(url.target)")
     else { return nil }
-    var rules: HTTPClient.Rules = HTTPClient.Rules(bodyBytesMax: Self.bodyBytesMax)
+    var rules = HTTPClient.Rules(bodyBytesMax: Self.bodyBytesMax)
     // The authority may be a private one, which this host does not know.
-    (rules.cutsBody, rules.trust) = (true, .nobody)
-    let client: HTTPClient = HTTPClient(loop: node.loop) { _, answer in answer([address]) }
+    rules.cutsBody = true
+    rules.trust = .nobody
+    let client = HTTPClient(loop: node.loop) { _, answer in answer([address]) }
     // As a browser, so that a login has to reach its provider.
-    let request: HTTPClient.Request = HTTPClient.Request(local, headers: [HTTPField("accept", "text/html")])
+    let request = HTTPClient.Request(local, headers: [HTTPField("accept", "text/html")])
     do throws(HTTPClientError) { return try await client.send(request, rules, within: Self.requestTime) } catch {
       throw Failure(.gateway, error.description)
     }

@@ -7,7 +7,8 @@ struct JoinFindings {
   let node: NodeServices
 
   var all: [HardeningFinding] {
-    let (view, now) = (node.cluster.view, node.clock.milliseconds())
+    let view = node.cluster.view
+    let now = node.clock.milliseconds()
     var findings = view.control.unsignedTokens.filter { $0.refusal(at: now) == nil }.map {
       HardeningFinding(
         .stops, subject: "join token \($0.id)", reason: "its key stands on the disk of every node, so hardening revokes it",

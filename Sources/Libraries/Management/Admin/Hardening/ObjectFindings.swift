@@ -83,7 +83,8 @@ struct ObjectFindings {
   }
 
   private func resolve(_ names: [String]) async -> [String: [IPAddress]] {
-    let (answers, deadline) = (Answers(), ContinuousClock.now + HardeningLimits.resolvingTime)
+    let answers = Answers()
+    let deadline = ContinuousClock.now + HardeningLimits.resolvingTime
     for name in names { node.proxy.lookUp(name) { addresses in answers.byName.withLock { $0[name] = addresses } } }
     while answers.byName.withLock({ $0.count }) < names.count, ContinuousClock.now < deadline, !Task.isCancelled {
       try? await Task.sleep(for: .milliseconds(20))

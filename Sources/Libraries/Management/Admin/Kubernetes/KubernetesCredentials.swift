@@ -35,13 +35,15 @@ struct KubernetesCredentials {
       throw AdminFailure(
         code: .unavailable, message: "the Kubernetes API of \(node.name) is off; run: mesh-node kubeconfig")
     }
-    var (record, warning) = (renewed, String?.none)
+    var record = renewed
+    var warning = String?.none
     if renewed == nil { (record, warning) = try await self.record(user, in: namespaces, request, client) }
     let credential = record.map { APICredential.recorded(id: $0.id) } ?? .unrecorded(user)
     let chain = try node.authority.issue(
       to: key, subject: .client(urn: credential.urn), now: node.clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
     let expires = AdminTime.text(milliseconds: UInt64(chain[0].notAfter) * 1000)
-    let (id, names) = (record?.id, record?.namespaces.map(\.string) ?? [])
+    let id = record?.id
+    let names = record?.namespaces.map(\.string) ?? []
     node.audit?.note("membership") { line in
       line.add("action", "issue-user-certificate")
       line.add("name", user.name)

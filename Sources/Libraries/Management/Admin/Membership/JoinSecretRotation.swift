@@ -73,7 +73,8 @@ struct JoinSecretRotation {
 
   private func hand(_ next: JoinSecret, knowing present: JoinSecret?) async throws {
     let sealed = present.map { SecretSeal.pack(next, for: $0, cluster: cluster.local.cluster) }
-    let (system, view) = (node.system, cluster.view)
+    let system = node.system
+    let view = cluster.view
     try await withThrowingTaskGroup(of: Void.self) { group in
       for peer in view.aliveNodes where peer != node.name && view.isControlNode(peer) {
         group.addTask {

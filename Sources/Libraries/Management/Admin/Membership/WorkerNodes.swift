@@ -76,7 +76,8 @@ struct WorkerNodes {
   }
 
   func changeGrant(_ request: GrantRequest) async throws -> [String: String] {
-    let (view, grant) = (cluster.view, try Self.grant(request.allow))
+    let view = cluster.view
+    let grant = try Self.grant(request.allow)
     guard let name = try? NodeName(request.name), view.isTrusted(name) else {
       throw AdminFailure(code: .notFound, message: "there is no node '\(request.name)'; see: mesh-node members")
     }

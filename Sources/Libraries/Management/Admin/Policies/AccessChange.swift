@@ -19,7 +19,8 @@ struct AccessChange: Sendable {
     func objects(_ sources: [ConfigSource]) -> [MeshObject] {
       sources.contains(where: mayHavePolicies) ? ChangeSet(sources, defaultNamespace: change.namespace).objects : []
     }
-    var (added, removed) = ([StoredObject](), [ObjectKey]())
+    var added = [StoredObject]()
+    var removed = [ObjectKey]()
     switch change.operation {
     case .apply(let sources, _): added = objects(sources).map { StoredObject($0, created: .max) }
     case .delete(let names, let sources, _):
@@ -65,7 +66,8 @@ struct AccessChange: Sendable {
     for call in calls where call.count > call.refused {
       let place = [call.namespace, call.workload, call.service, "\(call.isGateway)"] + (call.gateways ?? [])
       if known[place] == nil {
-        let (old, new) = (before.policies(for: call), after.policies(for: call))
+        let old = before.policies(for: call)
+        let new = after.policies(for: call)
         known[place] = (old, new, old == new)
       }
       guard let (old, policies, isSame) = known[place] else { continue }

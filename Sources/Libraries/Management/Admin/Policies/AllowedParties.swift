@@ -18,7 +18,9 @@ struct AllowTarget {
   /// - Parameter text: `db`, `shop/db`, or `AllowRequest.everywhere`.
   init(_ text: String, in defaultNamespace: String, _ snapshot: MeshSnapshot) throws(AdminFailure) {
     if text == AllowRequest.everywhere {
-      (namespace, label, ports) = (defaultNamespace, nil, [])
+      namespace = defaultNamespace
+      label = nil
+      ports = []
       workloads = snapshot.workloads.ofThisSite.filter {
         $0.namespace == defaultNamespace && !$0.isGateway && $0.service != nil
       }
@@ -41,7 +43,9 @@ struct AllowTarget {
       throw AdminFailure.invalid("the workloads of '\(name)' share no label 'app' to select them by: name each application")
     }
     let selected = snapshot.workloads.ofThisSite.filter { $0.namespace == namespace && $0.labels[key] == value }
-    (self.namespace, label, workloads) = (namespace, (key, value), selected)
+    self.namespace = namespace
+    label = (key, value)
+    workloads = selected
     ports = Set(
       snapshot.endpoints { $0.namespace == namespace && [name, value].contains($0.name) }.map(\.port))
   }

@@ -36,7 +36,8 @@ struct CallerAdmission {
     let control = node.cluster.view.control
     var policy = try stored(for: target, in: control)
     let identities = try await identities(request, snapshot, besides: policy.principals)
-    let (principals, ports) = (Set(identities.map { $0.replacing("spiffe://", with: "") }), Set(request.ports))
+    let principals = Set(identities.map { $0.replacing("spiffe://", with: "") })
+    let ports = Set(request.ports)
     if !request.remove {
       policy.admit(principals, at: ports)
     } else if !policy.remove(principals, at: ports) {

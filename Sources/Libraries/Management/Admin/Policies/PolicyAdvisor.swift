@@ -21,7 +21,8 @@ struct PolicyAdvisor {
     let (outcome, nodes) = await recordedCalls()
     let all = outcome.calls
     let earlierCalls = self.earlierCalls(among: all)
-    var (calls, earlier) = ([RecordedCall](), [PolicyCheckAnswer.Line]())
+    var calls = [RecordedCall]()
+    var earlier = [PolicyCheckAnswer.Line]()
     for call in all where query["namespace"].map({ call.namespace == $0 }) ?? true {
       if let reason = earlierCalls.reason(for: call) {
         earlier.append(PolicyCheckAnswer.Line(call, reason))
@@ -87,7 +88,8 @@ struct PolicyAdvisor {
     func remarks(_ lines: [PolicyCheckAnswer.Line], _ text: (String, [PolicyCheckAnswer.Line]) -> String) -> [String] {
       Dictionary(grouping: lines) { "\($0.namespace)/\($0.workload), port \($0.port)" }.sorted { $0.key < $1.key }.map {
         port, lines in
-        let (count, last) = (lines.reduce(0) { $0 &+ $1.count }, PolicySuggestion.time(lines.compactMap(\.last).max() ?? 0))
+        let count = lines.reduce(0) { $0 &+ $1.count }
+        let last = PolicySuggestion.time(lines.compactMap(\.last).max() ?? 0)
         return text("\(count) call\(count == 1 ? "" : "s") without identity to \(port), the last at \(last)", lines)
       }
     }

@@ -64,7 +64,10 @@ public struct ReleaseName: Codable, Sendable {
   /// With an abort: a promoted release is taken back, too.
   public var undo: Bool?
 
-  public init(namespace: String, name: String) { (self.namespace, self.name) = (namespace, name) }
+  public init(namespace: String, name: String) {
+    self.namespace = namespace
+    self.name = name
+  }
 }
 
 /// Begins a release. What is nil stays as the Canary has it.
@@ -85,7 +88,9 @@ public struct ReleaseRequest: Codable, Sendable {
   public var force: Bool?
 
   public init(namespace: String, service: String, to: String) {
-    (self.namespace, self.service, self.to) = (namespace, service, to)
+    self.namespace = namespace
+    self.service = service
+    self.to = to
   }
 }
 

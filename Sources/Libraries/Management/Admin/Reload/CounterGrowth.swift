@@ -24,7 +24,9 @@ public struct CounterGrowth: Codable, Sendable {
   }
 
   private init(_ family: MetricFamily) {
-    (name, help, labelNames) = (family.name, family.help, family.labelNames)
+    name = family.name
+    help = family.help
+    labelNames = family.labelNames
     for series in family.series {
       guard case .number(let value) = series.value else { continue }
       growth[Series(labelNames: series.labelNames, labelValues: series.labelValues)] = value

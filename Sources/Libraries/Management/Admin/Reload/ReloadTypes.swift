@@ -50,7 +50,11 @@ public struct ReplacedReport: Codable, Sendable {
   public init(
     _ status: ReplacedStatus, mark: ReplacedUpdate.Mark?, calls: [CountedCalls], counters: [CounterGrowth], isLast: Bool
   ) {
-    (self.status, self.mark, self.calls, self.counters, self.isLast) = (status, mark, calls, counters, isLast)
+    self.status = status
+    self.mark = mark
+    self.calls = calls
+    self.counters = counters
+    self.isLast = isLast
   }
 }
 

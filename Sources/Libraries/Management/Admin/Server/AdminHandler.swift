@@ -32,7 +32,9 @@ struct AdminHandler: Sendable {
   private init<Request, Response>(
     of route: AdminRoute<Request, Response>, run: @escaping @Sendable (AdminCall) async throws -> HTTPResponse?
   ) {
-    (method, path, permission) = (route.method, route.path, route.permission)
+    method = route.method
+    path = route.path
+    permission = route.permission
     self.run = run
   }
 

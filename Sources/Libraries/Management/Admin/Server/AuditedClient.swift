@@ -18,7 +18,10 @@ struct AuditedClient: Sendable {
   }
 
   /// As it was known earlier.
-  init(_ credentials: PeerCredentials, login: uid_t?) { (self.credentials, self.login) = (credentials, login) }
+  init(_ credentials: PeerCredentials, login: uid_t?) {
+    self.credentials = credentials
+    self.login = login
+  }
 
   var user: String { Self.name(of: credentials.user) }
 

@@ -79,7 +79,7 @@ public final class NodeServices: Sendable {
 /// The caches and sessions that the admin API keeps between requests.
 public struct AdminState: Sendable {
   public let dashboard: Dashboard
-  public let attachments: AttachmentReports = AttachmentReports()
+  public let attachments: AttachmentReports = .init()
   let overview: OverviewCache
   let gatewayConditions = GatewayConditions()
   let registrations = RegistrationRate()

@@ -65,17 +65,19 @@ struct DomainRenaming {
         throw AdminFailure(
           code: .conflict, message: "site \(site) knows this one by its trust domain; first: mesh-node site remove \(site)")
       }
-      var domains: WorkloadDomains = WorkloadDomains(in: control, nodeDomain: node.cluster.local.trustDomain)
+      var domains = WorkloadDomains(in: control, nodeDomain: node.cluster.local.trustDomain)
       edit(&domains)
-      var change: AuxiliaryChange = AuxiliaryChange()
-      (change.puts, change.preconditions) = ([domains.put], [WorkloadDomains.key: control.version(of: WorkloadDomains.key)])
+      var change = AuxiliaryChange()
+      change.puts = [domains.put]
+      change.preconditions = [WorkloadDomains.key: control.version(of: WorkloadDomains.key)]
       return change
     }
   }
 
   private func awaitNodes(_ question: Question, _ state: String) async throws {
-    let (inspection, deadline): (NodeInspection, ContinuousClock.Instant) = (NodeInspection(node: node), .now + Self.timeout)
-    var pauses: Backoff = Backoff(from: .milliseconds(50), upTo: .seconds(2))
+    let inspection = NodeInspection(node: node)
+    let deadline: ContinuousClock.Instant = .now + Self.timeout
+    var pauses = Backoff(from: .milliseconds(50), upTo: .seconds(2))
     var done: Set<NodeName> = []
     while case let open = node.cluster.view.members.filter({ $0.state.isLive && !done.contains($0.name) }).map(\.name),
       !open.isEmpty

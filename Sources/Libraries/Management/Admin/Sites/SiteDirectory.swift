@@ -11,7 +11,8 @@ struct SiteDirectory {
 
   func sites() async -> SitesInfo {
     let exports: [ExportedService] = await node.snapshots.exports
-    let (siteSnapshot, now): (SiteSnapshot, UInt64) = (node.features.sites.current, node.clock.milliseconds())
+    let siteSnapshot = node.features.sites.current
+    let now = node.clock.milliseconds()
     return SitesInfo(
       site: node.cluster.siteName.string, trustDomain: node.cluster.workloadDomains.current,
       borders: siteSnapshot.borders.sorted { $0.key < $1.key }.map {

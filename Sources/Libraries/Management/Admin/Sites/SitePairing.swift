@@ -25,17 +25,18 @@ public struct SitePairing: Sendable {
     try Self.check(request)
     try await prepare(for: name)
     guard !siteSnapshot.addresses.isEmpty else { throw lackOfBorder("that listens", "\"HOST:15443\"") }
-    let token: SiteToken = SiteToken(
+    let token = SiteToken(
       host: node.cluster.siteName, hostDomain: domain, addresses: siteSnapshot.addresses, invited: name,
       guestExports: request.guestExports,
       secret: secureRandom(count: SiteLimits.keyBytes))
-    var record: SiteRecord = SiteRecord(
+    var record = SiteRecord(
       name: name, relation: request.guestExports == nil ? .peer : .guest,
       trustDomain: request.guestExports.map { _ in token.guestDomain })
-    (record.guestExports, record.sealedSecret) = (request.guestExports ?? [], node.cluster.secrets.seal(token.secret))
+    record.guestExports = request.guestExports ?? []
+    record.sealedSecret = node.cluster.secrets.seal(token.secret)
     record.expiresAt = node.clock.milliseconds() + request.ttlSeconds * 1000
     try await log.write { control in
-      let ledger: SiteRecords = SiteRecords(control)
+      let ledger = SiteRecords(control)
       guard ledger.records[name]?.isInvited != false else { throw Self.known(name) }
       try Self.checkRoom(for: record, in: ledger)
       return ledger.writing(record)
@@ -52,13 +53,16 @@ public struct SitePairing: Sendable {
     try await prepare(for: token.host)
     guard siteSnapshot.borders.values.contains(where: \.isLive) else { throw lackOfBorder("that could dial", "true") }
     if siteSnapshot.sites[token.host]?.status.isRefused == true { try await log.write { SiteRecords($0).removing(token.host) } }
-    let (seal, taken): (SecretSeal, Set<String>) = (node.cluster.secrets, await node.snapshots.takenDomains)
-    var record: SiteRecord = SiteRecord(
+    let seal = node.cluster.secrets
+    let taken = await node.snapshots.takenDomains
+    var record = SiteRecord(
       name: token.host, relation: token.guestExports == nil ? .peer : .host, trustDomain: token.hostDomain)
-    (record.addresses, record.guestExports) = (token.addresses, token.guestExports ?? [])
-    (record.sealedKey, record.sealedSecret) = (seal.seal(secureRandom(count: SiteLimits.keyBytes)), seal.seal(token.secret))
+    record.addresses = token.addresses
+    record.guestExports = token.guestExports ?? []
+    record.sealedKey = seal.seal(secureRandom(count: SiteLimits.keyBytes))
+    record.sealedSecret = seal.seal(token.secret)
     try await log.write { control in
-      let ledger: SiteRecords = SiteRecords(control)
+      let ledger = SiteRecords(control)
       if let old = ledger.records[token.host] {
         // The other site may have the key of the first attempt already.
         if old.hasJoined && old.trustDomain == token.hostDomain || seal.open(old.sealedSecret) == token.secret { return nil }
@@ -94,7 +98,7 @@ public struct SitePairing: Sendable {
     }
     let isConnected: Bool = siteSnapshot.sites[name]?.status.isConnected == true
     try await log.write { control in
-      let ledger: SiteRecords = SiteRecords(control)
+      let ledger = SiteRecords(control)
       guard var record = ledger.records[name] else { throw Self.unknown(name) }
       guard !record.addresses.isEmpty else {
         throw AdminFailure(
@@ -118,7 +122,7 @@ public struct SitePairing: Sendable {
   func remove(_ request: NameRequest) async throws -> AdminAPI.Reply {
     let name: DNSLabel = try Self.name(request.name)
     try await log.write { control in
-      let ledger: SiteRecords = SiteRecords(control)
+      let ledger = SiteRecords(control)
       guard ledger.records[name] != nil else { throw Self.unknown(name) }
       return ledger.removing(name)
     }

@@ -46,7 +46,9 @@ public struct SiteInvitation: Codable, Sendable {
   public var guestExports: [String]?
 
   public init(name: String, ttlSeconds: UInt64, guestExports: [String]?) {
-    (self.name, self.ttlSeconds, self.guestExports) = (name, ttlSeconds, guestExports)
+    self.name = name
+    self.ttlSeconds = ttlSeconds
+    self.guestExports = guestExports
   }
 }
 
@@ -61,5 +63,8 @@ public struct SiteDialRequest: Codable, Sendable {
   /// `HOST:PORT` of a border of that site.
   public var address: String
 
-  public init(name: String, address: String) { (self.name, self.address) = (name, address) }
+  public init(name: String, address: String) {
+    self.name = name
+    self.address = address
+  }
 }

@@ -19,6 +19,7 @@ public struct CertificateFiles: Codable, Sendable {
       let reason: String = node.cluster.isWorker ? "a worker node is not given its key" : "it is not issued yet"
       throw AdminFailure(code: .unavailable, message: "the certificate \(name) cannot be read: \(reason)")
     }
-    (chain, key) = (String(decoding: files.chain, as: UTF8.self), String(decoding: files.key, as: UTF8.self))
+    chain = String(decoding: files.chain, as: UTF8.self)
+    key = String(decoding: files.key, as: UTF8.self)
   }
 }

@@ -105,7 +105,8 @@ struct ClusterStatus {
     let openGuards = await node.snapshots.openGuards(beside: view.control.auxiliary, gaps).map(\.text)
     let findings = Self.notes(of: serving, gaps)
     // These are among the node's problems, and the notes keep the sentences of their findings.
-    let (faults, ofGateways) = (Set((serving?.gatewayFaults ?? []).map(Self.note)), Set(serving?.gatewayProblems ?? []))
+    let faults = Set((serving?.gatewayFaults ?? []).map(Self.note))
+    let ofGateways = Set(serving?.gatewayProblems ?? [])
     return NodeStatus(
       cluster: node.settings.cluster.string, node: node.name.string, version: node.settings.version.version,
       address: node.cluster.local.address.host,
@@ -156,7 +157,8 @@ struct ClusterStatus {
   func certificates() async -> [CertificateInfo] { await node.control.certificates.map(info) }
 
   private func info(_ held: HeldCertificate) -> CertificateInfo {
-    let (certificate, now) = (held.certificate, node.clock.seconds)
+    let certificate = held.certificate
+    let now = node.clock.seconds
     return CertificateInfo(
       name: held.name, kind: held.kind.rawValue, issuer: certificate.issuer, serial: hexString(certificate.serial),
       notBefore: AdminTime.text(seconds: certificate.notBefore), notAfter: AdminTime.text(seconds: certificate.notAfter),

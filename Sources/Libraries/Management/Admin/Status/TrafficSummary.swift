@@ -10,11 +10,13 @@ struct TrafficSummary {
 
   func traffic() async -> TrafficInfo {
     let overview = await node.state.overview.overview()
-    let (graph, health) = (overview.graph, overview.health)
+    let graph = overview.graph
+    let health = overview.health
     return TrafficInfo(
       problems: health.problems.map(ProblemInfo.init),
       services: graph.services.indices.map { index in
-        let (service, flow) = (graph.services[index], graph.services[index].flow)
+        let service = graph.services[index]
+        let flow = graph.services[index].flow
         return ServiceTraffic(
           namespace: service.party.namespace, name: service.party.name, kind: "\(service.party.kind)",
           state: Self.word(health.services[index]), requestsPerSecond: DashboardTable.short(flow.rate),
@@ -23,7 +25,8 @@ struct TrafficSummary {
           p99Milliseconds: flow.p99.map(DashboardTable.short), endpointsUp: service.endpointsUp, endpoints: service.endpoints)
       },
       edges: zip(graph.lines, health.lines).map { line, level in
-        let (source, destination) = (graph.services[line.from].party, graph.services[line.to].party)
+        let source = graph.services[line.from].party
+        let destination = graph.services[line.to].party
         return EdgeTraffic(
           sourceNamespace: source.namespace, source: source.name, destinationNamespace: destination.namespace,
           destination: destination.name, state: Self.word(level), requestsPerSecond: DashboardTable.short(line.flow.rate),

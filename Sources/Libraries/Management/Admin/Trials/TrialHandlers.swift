@@ -33,7 +33,8 @@ struct TrialHandlers {
 
   func begin(_ request: TrialRequest) async throws -> TrialReport {
     guard TrialLimits.seconds.contains(request.seconds) else {
-      let (least, most) = (TrialLimits.seconds.lowerBound, TrialLimits.seconds.upperBound / 60)
+      let least = TrialLimits.seconds.lowerBound
+      let most = TrialLimits.seconds.upperBound / 60
       throw AdminFailure.invalid("a trial takes from \(least)s, which the analysis needs to find a fault, to \(most)m")
     }
     let named = try request.nodes.map { name in

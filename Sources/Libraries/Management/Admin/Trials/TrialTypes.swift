@@ -12,7 +12,9 @@ public struct TrialRequest: Codable, Sendable {
   public var allowsUntried: Bool?
 
   public init(change: ApplyRequest, seconds: Int, nodes: [String]) {
-    (self.change, self.seconds, self.nodes) = (change, seconds, nodes)
+    self.change = change
+    self.seconds = seconds
+    self.nodes = nodes
   }
 }
 
@@ -54,9 +56,15 @@ public struct TrialInfo: Codable, Sendable, Hashable {
   public var isRunning: Bool { phase == "\(TrialStatus.Phase.running)" }
 
   init(_ status: TrialStatus) {
-    (number, phase, reason, author) = (status.number, "\(status.phase)", status.reason, status.author)
-    (nodes, objects, objectCount) = (status.nodes, status.objects, status.objectCount)
-    (seconds, judgedSeconds) = (status.seconds, status.judgedSeconds)
+    number = status.number
+    phase = "\(status.phase)"
+    reason = status.reason
+    author = status.author
+    nodes = status.nodes
+    objects = status.objects
+    objectCount = status.objectCount
+    seconds = status.seconds
+    judgedSeconds = status.judgedSeconds
     blamesRequests = status.blamesRequests
     began = AdminTime.text(milliseconds: status.began)
     ended = status.phase == .running ? nil : AdminTime.text(milliseconds: status.ended)

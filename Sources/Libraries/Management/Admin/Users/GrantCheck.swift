@@ -18,7 +18,10 @@ struct GrantCheck {
   private let nodePorts: [UInt16]
 
   init(of peer: PeerCredentials, named name: String, _ users: LocalUsers, nodeAddresses: [String], nodePorts: [UInt16]) {
-    (self.peer, self.name, self.nodeAddresses, self.nodePorts) = (peer, name, nodeAddresses, nodePorts)
+    self.peer = peer
+    self.name = name
+    self.nodeAddresses = nodeAddresses
+    self.nodePorts = nodePorts
     grants = users.grants.filter { $0.isFor(peer.user, named: name) }
     outboundPorts = users.outboundPorts
   }

@@ -11,7 +11,8 @@ public struct LocalUsers: Sendable {
   let outboundPorts: Range<Int>
 
   public init(grants: [WorkloadGrant], viewerGroup: gid_t?, firstOutboundPort: UInt16) {
-    (self.grants, self.viewerGroup) = (grants, viewerGroup)
+    self.grants = grants
+    self.viewerGroup = viewerGroup
     outboundPorts = Int(firstOutboundPort)..<Int(firstOutboundPort) + WorkloadLimits.outboundPortSpan
   }
 

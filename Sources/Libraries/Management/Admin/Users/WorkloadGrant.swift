@@ -22,7 +22,10 @@ public struct WorkloadGrant: Sendable, Hashable {
   public var gateway = false
 
   public init(user: String, namespace: String, accounts: [String], services: [String]) {
-    (self.user, self.namespace, self.accounts, self.services) = (user, namespace, accounts, services)
+    self.user = user
+    self.namespace = namespace
+    self.accounts = accounts
+    self.services = services
   }
 
   /// The least grant for a workload, but for its ports.
@@ -38,7 +41,8 @@ public struct WorkloadGrant: Sendable, Hashable {
       labels[key] = nil
     }
     if labels["app"] == service { labels["app"] = nil }
-    (capture, gateway) = (isCaptured, workload.isGateway)
+    capture = isCaptured
+    gateway = workload.isGateway
   }
 
   public func isFor(_ id: uid_t, named name: String) -> Bool { user == name || user == "\(id)" }

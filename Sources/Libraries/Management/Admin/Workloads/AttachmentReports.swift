@@ -14,7 +14,8 @@ public struct AttachmentReport: Codable, Sendable, Equatable {
   public var problems: [Problem]
 
   public init(unit: String, problems: [Problem]) {
-    (self.unit, self.problems) = (unit, Array(problems.prefix(Self.problemsMax)))
+    self.unit = unit
+    self.problems = Array(problems.prefix(Self.problemsMax))
   }
 }
 

@@ -14,7 +14,8 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
 
   public init(addresses: [String], hasDefaultRoute: Bool, isOfProject: Bool) {
     self.addresses = Array(addresses.prefix(Self.addressesMax))
-    (self.hasDefaultRoute, self.isOfProject) = (hasDefaultRoute, isOfProject)
+    self.hasDefaultRoute = hasDefaultRoute
+    self.isOfProject = isOfProject
   }
 
   func interfaces(toldBy peer: PeerCredentials?) throws -> ContainerInterfaces {

@@ -35,7 +35,8 @@ struct HealthFailures {
     for reply in replies { reasons[reply.key.string] = reply.value }
     return workloads.map { workload in
       var workload = workload
-      let (key, known) = ("\(workload.namespace)/\(workload.name)", reasons[workload.node] ?? [:])
+      let key = "\(workload.namespace)/\(workload.name)"
+      let known = reasons[workload.node] ?? [:]
       workload.reason = known[key] ?? service.flatMap { known["\(key)/\($0)"] }
       return workload
     }
@@ -60,9 +61,15 @@ extension FailedCheck {
     let option: String
     switch (method, address) {
     case (.command, _), (_, nil): return "its health check fails: \(error)" + (isFirst ? "; check --health-exec" : "")
-    case (.http(let path), let address?): (asked, option) = ("GET http://\(address)\(path)", "--health-path, --port")
-    case (.grpc, let address?): (asked, option) = ("gRPC at \(address)", "--health-grpc, --port")
-    case (.tcp, let address?), (.listening, let address?): (asked, option) = ("TCP at \(address)", "--port")
+    case (.http(let path), let address?):
+      asked = "GET http://\(address)\(path)"
+      option = "--health-path, --port"
+    case (.grpc, let address?):
+      asked = "gRPC at \(address)"
+      option = "--health-grpc, --port"
+    case (.tcp, let address?), (.listening, let address?):
+      asked = "TCP at \(address)"
+      option = "--port"
     }
     let failure = "its health check (\(asked)) fails: \(error)"
     guard isFirst else { return failure }

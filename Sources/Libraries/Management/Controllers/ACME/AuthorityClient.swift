@@ -26,7 +26,11 @@ actor AuthorityClient {
       }
       rules.trust = .authorities(authorities)
     }
-    (self.node, self.issuer, self.server, self.rules, self.key) = (node, issuer, server, rules, key)
+    self.node = node
+    self.issuer = issuer
+    self.server = server
+    self.rules = rules
+    self.key = key
   }
 
   private nonisolated var webKey: JSONValue { .object((key.webKey ?? [:]).mapValues(JSONValue.string)) }
@@ -100,7 +104,8 @@ actor AuthorityClient {
   }
 
   private static func signed(_ header: [String: JSONValue], _ payload: JSONValue?, by sign: ([UInt8]) -> [UInt8]) -> JSONValue {
-    let (head, body) = (Base64.encode(JSONValue.object(header).text, .url), Base64.encode(payload?.text ?? [], .url))
+    let head = Base64.encode(JSONValue.object(header).text, .url)
+    let body = Base64.encode(payload?.text ?? [], .url)
     let signature = Base64.encode(sign(Array("\(head).\(body)".utf8)), .url)
     return .object(["protected": .string(head), "payload": .string(body), "signature": .string(signature)])
   }

@@ -19,7 +19,7 @@ package actor CertificateController: NodeComponent {
   /// Under which this node has caught up with the log.
   private var epoch: RoleEpoch?
   private var steps: [ObjectKey: Task<Void, Never>] = [:]
-  private var slots: StepSlots = StepSlots()
+  private var slots: StepSlots = .init()
   private var teams: Set<String> = []
   private var pauses: [ObjectKey: Backoff] = [:]
   private var clients: [ObjectKey: (request: String, client: AuthorityClient)] = [:]
@@ -37,13 +37,16 @@ package actor CertificateController: NodeComponent {
       let milliseconds = min(due - node.clock.seconds, OrderLimits.sleepMax) * 1000 - Int64(node.clock.milliseconds() % 1000)
       return .after(.milliseconds(max(1, milliseconds)))
     } resign: {
-      (ledger, clients, pauses) = (nil, [:], [:])
+      ledger = nil
+      clients = [:]
+      pauses = [:]
     }
     for step in steps.values { step.cancel() }
   }
 
   package func problems() async -> [Problem] {
-    let (view, now) = (node.cluster.view, node.clock.seconds)
+    let view = node.cluster.view
+    let now = node.clock.seconds
     if let known, known.revision == view.control.storeRevision, (0..<OrderLimits.problemMemory).contains(now - known.at) {
       return known.problems
     }
@@ -64,7 +67,8 @@ package actor CertificateController: NodeComponent {
     ledger = CertificateRecords(control, after: ledger)
     guard ledger?.isEmpty == false else {
       // It would keep an old state of the log in memory.
-      (ledger, idleRevision) = (nil, control.revision)
+      ledger = nil
+      idleRevision = control.revision
       return nil
     }
     guard let held = await node.cluster.epoch(of: .certificateAuthority), node.cluster.secrets.isShared else { return soon }
@@ -75,7 +79,8 @@ package actor CertificateController: NodeComponent {
     }
     let view = node.cluster.view
     let current = CertificateRecords(view.control, after: ledger)
-    (ledger, teams) = (current, view.control.rights.teamNames)
+    ledger = current
+    teams = view.control.rights.teamNames
     clients = clients.filter { current.plan.issuers[$0.key] != nil }
     return (advanceAccounts(current) + advanceOrders(current, view)).min()
   }
@@ -140,7 +145,8 @@ package actor CertificateController: NodeComponent {
       })
     return keys.compactMap { key -> Int64? in
       guard slots.hasRoom(team: team(of: key), makesKey: false) else { return nil }
-      let (issuance, certificate) = (ledger.issuances[key] ?? Issuance(), ledger.plan.certificates[key])
+      let issuance = ledger.issuances[key] ?? Issuance()
+      let certificate = ledger.plan.certificates[key]
       let issuer = certificate.flatMap { ledger.plan.issuers[$0.issuer] }
       var goal = ledger.goal(of: key)
       goal?.validations = validating.filter { $0.key != key }.flatMap(\.value.validations)

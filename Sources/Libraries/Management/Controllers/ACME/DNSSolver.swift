@@ -20,7 +20,10 @@ struct DNSSolver: Sendable {
   {
     guard let solver = issuer.spec.acme?.solvers.dropFirst(challenge.solver).first, case .dns(let settings) = solver.method
     else { return nil }
-    (self.challenge, self.settings, self.issuer, self.node) = (challenge, settings, issuer, node)
+    self.challenge = challenge
+    self.settings = settings
+    self.issuer = issuer
+    self.node = node
     zones = ZoneLookup(issuer: issuer.key, node: node, resolvers: settings.resolvers)
     guard case .update(let update) = settings.provider else { return }
     zones.primary = update.server
@@ -98,7 +101,8 @@ struct DNSSolver: Sendable {
         // A wildcard's CNAME delegates nothing, and the TXT value takes its place. A record with the same target looks alike.
         if followed == 0, (try? await zones.alias(of: "*.\(domain)")) == target { break }
         guard followed < OrderLimits.aliasesMax else { throw ACMEProblem("more than \(OrderLimits.aliasesMax) CNAMEs follow") }
-        (name, followed) = (target, followed + 1)
+        name = target
+        followed += 1
       }
       return try await body(name)
     } catch let problem as ACMEProblem where followed > 0 {

@@ -18,7 +18,7 @@ enum OrderLimits {
   /// Of a chain that a gateway shows.
   static let chainCertificatesMax: Int = 8
   /// Between two looks at an order that has not moved.
-  static let polling: Backoff = Backoff(from: .milliseconds(200), upTo: .seconds(10))
+  static let polling: Backoff = .init(from: .milliseconds(200), upTo: .seconds(10))
   /// For a write to the log, and for the gateways to serve it.
   static let clusterTime: Duration = .seconds(10)
   /// Seconds between two looks at what sends no news: a lease, gateways, an upgrade.

@@ -19,19 +19,22 @@ package actor FloatingAddressController: NodeComponent {
   private let cluster: any ClusterAccess
   private let hostAddresses: @Sendable () -> Set<String>
   private let publish: Publish
-  private var claims: FloatingClaims = FloatingClaims()
+  private var claims: FloatingClaims = .init()
   private var published: Set<String> = []
   private var excess: Int = 0
 
   package init(cluster: any ClusterAccess, hostAddresses: @escaping @Sendable () -> Set<String>, publish: @escaping Publish) {
-    (self.cluster, self.hostAddresses, self.publish) = (cluster, hostAddresses, publish)
+    self.cluster = cluster
+    self.hostAddresses = hostAddresses
+    self.publish = publish
   }
 
   package func run() async { await Reconciler(cluster, on: [.objects, .trust]).run { await reconcile() } }
 
   private func reconcile() async -> Reconciler.Next {
     claims.follow(cluster.view)
-    let (local, allowed) = (cluster.local, claims.allowed)
+    let local = cluster.local
+    let allowed = claims.allowed
     let own = Set(local.hosts.all + local.listenHosts.all)
     let found = (allowed.ranges.isEmpty ? [] : hostAddresses().subtracting(own)).sorted().filter {
       allowed.allows($0, onWorkerNode: cluster.isWorker ? local.name.string : nil)
@@ -55,7 +58,8 @@ package actor FloatingAddressController: NodeComponent {
   }
 
   package func problems() async -> [Problem] {
-    let (view, now) = (cluster.view, cluster.clock.milliseconds())
+    let view = cluster.view
+    let now = cluster.clock.milliseconds()
     let shared = claims.byAddress.sorted { $0.key < $1.key }.compactMap { address, all -> Problem? in
       let alive = all.filter { view.member($0.node)?.state == .alive }
       guard alive.count > 1, now - min(now, alive[0].since) >= Self.overlapMilliseconds else { return nil }

@@ -23,7 +23,7 @@ struct FairQueue<Item: Sendable>: Sendable {
   }
 
   private var items: [Lane: [Item]] = [:]
-  private var namespaces: Accounts = Accounts()
+  private var namespaces: Accounts = .init()
   private var policies: [String: Accounts] = [:]
 
   func count(in lane: Lane) -> Int { items[lane]?.count ?? 0 }
@@ -37,7 +37,8 @@ struct FairQueue<Item: Sendable>: Sendable {
   /// Removes the items of a lane that meet the condition, and returns them.
   mutating func remove(from lane: Lane, where condition: (Item) -> Bool) -> [Item] {
     guard let all = items[lane] else { return [] }
-    var (kept, removed): ([Item], [Item]) = ([], [])
+    var kept: [Item] = []
+    var removed: [Item] = []
     for item in all { if condition(item) { removed.append(item) } else { kept.append(item) } }
     items[lane] = kept
     return removed
@@ -51,7 +52,7 @@ struct FairQueue<Item: Sendable>: Sendable {
         namespaces.close(namespace)
         continue
       }
-      let lane: Lane = Lane(namespace: namespace, policy: policy)
+      let lane = Lane(namespace: namespace, policy: policy)
       if count(in: lane) > 0, let item = items[lane]?.removeFirst() { return (item, lane) }
       items[lane] = nil
       policies[namespace]?.close(policy)

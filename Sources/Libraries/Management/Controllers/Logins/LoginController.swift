@@ -20,7 +20,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
   private let refresher: SessionRefresher
   private let logouts: Logouts
   private let providers: ProviderClient
-  private let passwords: PasswordChecker = PasswordChecker()
+  private let passwords: PasswordChecker = .init()
   private let cluster: any ClusterAccess
   private let served: ServedLogins
   private let desk: SharedLoginState
@@ -99,7 +99,10 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     }
     let warnings: [String: String] = await providers.warnings
     let before: [String] = desk.problems + desk.warnings
-    desk.change { [problems] in ($0.problems, $0.warnings) = (problems, warnings) }
+    desk.change { [problems] in
+      $0.problems = problems
+      $0.warnings = warnings
+    }
     for problem in desk.problems + desk.warnings where !before.contains(problem) { warn(problem) }
     await logouts.compare((cluster.isWorker ? local : withCookies).map(\.policy))
   }
@@ -112,7 +115,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     guard isDue, view.quorum.isReachable, cluster.secrets.isShared else { return }
     let members: Set<String> = CookieKey.members(of: view.control)
     guard let next = CookieKey.successor(of: CookieKey(in: view.control), members: members, cluster.secrets) else { return }
-    var change: AuxiliaryChange = AuxiliaryChange()
+    var change = AuxiliaryChange()
     change.puts = [ObjectPut(key: CookieKey.recordKey, bytes: next.bytes)]
     change.preconditions[CookieKey.recordKey] = view.control.version(of: CookieKey.recordKey)
     _ = try? await cluster.write(change, author: "\(cluster.local.name): the key of logins", within: LoginServiceLimits.keyTime)
@@ -147,7 +150,8 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
   }
 
   private func borrowKey(of login: Login) async -> [UInt8]? {
-    let (view, name): (ClusterView, String) = (cluster.view, login.keyName)
+    let view = cluster.view
+    let name = login.keyName
     var reason: String = "no control node is in reach"
     // The leader first: another node might still have the former key.
     let nodes: [NodeName] = [view.raft.leader].compactMap(\.self) + cluster.nodesInReach.filter(view.isControlNode).shuffled()
@@ -194,7 +198,8 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
       let end: UInt64 = max(session.ends, UInt64(max(0, clock.seconds)) + oidc.refreshSeconds)
       await logouts.add(RevokedLogins(session.id, until: end), of: login.policy, spreads: true)
     }
-    let (own, inNamespace): (Int, Int) = (waiting[login.policy] ?? 0, waiting[login.namespace] ?? 0)
+    let own: Int = waiting[login.policy] ?? 0
+    let inNamespace: Int = waiting[login.namespace] ?? 0
     guard own == 0 || own < LoginServiceLimits.waitingMax && inNamespace < LoginServiceLimits.waitingInNamespaceMax else {
       return .failed(.unavailable("too many requests wait for this login"))
     }
@@ -218,7 +223,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
         let grant: [(String, String)] = [
           ("grant_type", "authorization_code"), ("code", code), ("redirect_uri", callback), ("code_verifier", verifier),
         ]
-        let new: LoginSession = LoginSession(id: LoginID(high: .random(in: .min ... .max), low: .random(in: .min ... .max)))
+        let new = LoginSession(id: LoginID(high: .random(in: .min ... .max), low: .random(in: .min ... .max)))
         let (session, idToken): (LoginSession, String?) = try await providers.trade(
           grant, for: login, oidc, continuing: new, .nonce(nonce))
         return .session(session, idToken: idToken)

@@ -82,7 +82,7 @@ actor Logouts {
         try await $0.revoked(policy, digest)
       }
       guard let reply, !reply.isEmpty else { continue }
-      var theirs: RevokedLogins = RevokedLogins(bytes: Array(reply.dropFirst()))
+      var theirs = RevokedLogins(bytes: Array(reply.dropFirst()))
       merge(theirs, of: policy)
       await tell(theirs.merge(sets[policy] ?? RevokedLogins(), at: now), of: policy, to: peer)
     }

@@ -25,7 +25,7 @@ final class PasswordChecker: Sendable {
   private typealias Lane = FairQueue<Check>.Lane
   private static let unwanted: LoginAnswer = .failed(.unavailable("the client has left"))
 
-  private let queue: DispatchQueue = DispatchQueue(label: "passwords", qos: .utility)
+  private let queue: DispatchQueue = .init(label: "passwords", qos: .utility)
   private let work: Mutex<Work> = Mutex(Work())
   /// Of the requests that a page sends at once, only the first is hashed.
   private let right: Mutex<RightPasswords> = Mutex(RightPasswords())
@@ -35,7 +35,7 @@ final class PasswordChecker: Sendable {
     then: @escaping @Sendable (LoginAnswer) -> Void
   ) {
     if isRemembered(password, hash) { return then(.done) }
-    let lane: Lane = Lane(namespace: login.namespace, policy: login.policy)
+    let lane = Lane(namespace: login.namespace, policy: login.policy)
     let (dropped, hasRoom, wasIdle): ([Check], Bool, Bool) = work.withLock { work in
       let dropped: [Check] = work.checks.remove(from: lane) { $0.client.hasLeft }
       guard work.checks.count(in: lane) < LoginServiceLimits.passwordsMax else { return (dropped, false, false) }
@@ -91,7 +91,7 @@ enum PasswordHash {
     nonisolated(unsafe) let function: Crypt = $0[0]
     return { password, setting in
       // The size of libxcrypt's `crypt_data`.
-      var room: [UInt8] = [UInt8](repeating: 0, count: 32_768)
+      var room = [UInt8](repeating: 0, count: 32_768)
       return room.withUnsafeMutableBytes { data in
         data.baseAddress.flatMap { function(password + [0], setting, $0, Int32(data.count)) }.map { String(cString: $0) }
       }

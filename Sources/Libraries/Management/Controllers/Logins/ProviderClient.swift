@@ -42,11 +42,14 @@ actor ProviderClient {
   private var histories: [String: History] = [:]
 
   init(client: HTTPClient, reach: ObjectReach, allowedHosts: Set<String>, clock: WallClock) {
-    (self.client, self.reach, self.allowedHosts, self.clock) = (client, reach, allowedHosts, clock)
+    self.client = client
+    self.reach = reach
+    self.allowedHosts = allowedHosts
+    self.clock = clock
   }
 
   private func rules(of login: Login, for url: HTTPURL) async -> HTTPClient.Rules {
-    var rules: HTTPClient.Rules = HTTPClient.Rules(bodyBytesMax: JSONWebKeySet.limits.bytes)
+    var rules = HTTPClient.Rules(bodyBytesMax: JSONWebKeySet.limits.bytes)
     rules.addresses = await reach.rule(in: login.namespace, allowing: allowedHosts)
     if let pem = login.oidc?.authorities[url.host] { rules.trust = .authorities((try? Certificate.parse(pem: pem)) ?? []) }
     return rules
@@ -85,10 +88,14 @@ actor ProviderClient {
 
   private func fetchIfDue(_ login: Login, _ oidc: OpenIDLogin) {
     let policy: String = login.policy
-    if entries[policy]?.settings != oidc { (entries[policy], histories[policy]) = (Entry(settings: oidc), History()) }
+    if entries[policy]?.settings != oidc {
+      entries[policy] = Entry(settings: oidc)
+      histories[policy] = History()
+    }
     guard let entry = entries[policy], entry.fetch == nil, entry.due <= .now else { return }
     entries[policy]?.fetch = Task {
-      var (known, failure): (Known?, LoginFailure?) = (entry.known, nil)
+      var known: Known? = entry.known
+      var failure: LoginFailure? = nil
       do throws(LoginFailure) { known = try await self.discover(oidc, for: login) } catch { failure = error }
       guard entries[policy]?.settings == oidc else { return }
       let pause: Duration = failure == nil ? LoginServiceLimits.providerMemory : LoginServiceLimits.providerPause
@@ -98,7 +105,7 @@ actor ProviderClient {
 
   private func discover(_ oidc: OpenIDLogin, for login: Login) async throws(LoginFailure) -> Known {
     guard let source = try? DocumentSource(issuer: oidc.issuer) else { throw .misconfigured("provider.issuer is too long") }
-    let provider: OpenIDProvider = try OpenIDProvider(parsing: try await document(at: source.url, for: login), for: oidc)
+    let provider = try OpenIDProvider(parsing: try await document(at: source.url, for: login), for: oidc)
     let keys: JSONWebKeySet? = try? JSONWebKeySet(
       parsing: try await document(at: provider.keys, for: login), allowsSecrets: false)
     // Keys that are known stay when their server fails.
@@ -177,7 +184,7 @@ actor ProviderClient {
         HTTPClient.Request(url, headers: headers), rules, within: LoginServiceLimits.userInfoTime)
     } catch { throw .unavailable(Self.words(for: error)) }
     guard response.status == 200 else { throw .unavailable("it answers \(response.status)") }
-    let found: UserInfo = try UserInfo(parsing: response.body, beside: token)
+    let found = try UserInfo(parsing: response.body, beside: token)
     histories[login.policy]?.userInfoFailure = nil
     if !found.isEmpty { histories[login.policy]?.hasUserInfo = true }
     return found
@@ -192,7 +199,7 @@ actor ProviderClient {
       HTTPField("content-type", "application/x-www-form-urlencoded"), HTTPField("accept", "application/json"),
     ]
     if let authorization { headers.append(HTTPField("authorization", authorization)) }
-    let request: HTTPClient.Request = HTTPClient.Request(provider.tokenEndpoint, method: "POST", headers: headers, body: body)
+    let request = HTTPClient.Request(provider.tokenEndpoint, method: "POST", headers: headers, body: body)
     let response: HTTPClient.Response
     do throws(HTTPClientError) {
       response = try await client.send(request, rules, within: LoginServiceLimits.providerTime)

@@ -13,9 +13,12 @@ actor SessionRefresher {
   private let clock: WallClock
   /// By the hash of the policy and the session that is refreshed.
   private var refreshes: [[UInt8]: Task<Outcome, Never>] = [:]
-  private var results: RefreshResults = RefreshResults()
+  private var results: RefreshResults = .init()
 
-  init(providers: ProviderClient, clock: WallClock) { (self.providers, self.clock) = (providers, clock) }
+  init(providers: ProviderClient, clock: WallClock) {
+    self.providers = providers
+    self.clock = clock
+  }
 
   func refresh(_ old: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Outcome {
     forgetOldResults()

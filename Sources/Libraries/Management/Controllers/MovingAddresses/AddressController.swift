@@ -144,7 +144,8 @@ package actor AddressController: NodeComponent {
   }
 
   private func shutDown() {
-    (mode, posts) = (.closed, [])
+    mode = .closed
+    posts = []
     rest()
   }
 
@@ -152,7 +153,8 @@ package actor AddressController: NodeComponent {
     for task in exchange(&watchers, with: []) { task.cancel() }
     for port in exchange(&ports, with: [:]).values { port.close() }
     if let timer = timer.take() { loop.cancel(timer) }
-    (routes, interfaces) = (nil, [])
+    routes = nil
+    interfaces = []
   }
 
   // MARK: Inputs
@@ -251,7 +253,9 @@ package actor AddressController: NodeComponent {
 
   /// Also chooses the interface, and opens its port.
   private func fitness(of post: Post, _ view: ClusterView, _ rows: AddressRows) -> AddressElection.Fitness {
-    let (local, entry, now) = (cluster.local, post.entry, EventLoop.monotonicNow())
+    let local = cluster.local
+    let entry = post.entry
+    let now = EventLoop.monotonicNow()
     if mode == .leaving { return .leaving }
     post.interface = nil
     if let hostObstacle { return .unable(hostObstacle) }
@@ -297,7 +301,8 @@ package actor AddressController: NodeComponent {
   }
 
   private func readPorts() -> (hasNews: Bool, isDrained: Bool) {
-    var (hasNews, isDrained) = (false, true)
+    var hasNews = false
+    var isDrained = true
     for (key, port) in ports {
       let received = port.receive()
       isDrained = isDrained && received.isDrained

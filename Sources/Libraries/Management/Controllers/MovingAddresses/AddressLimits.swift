@@ -14,7 +14,7 @@ enum AddressLimits {
   static let packetsPerTurn: Int = 256
   /// For one call of the hook; clouds take seconds to move an address.
   static let hookTime: Duration = .seconds(60)
-  static let hookBackoff: Backoff = Backoff(from: .seconds(1), upTo: .seconds(30))
+  static let hookBackoff: Backoff = .init(from: .seconds(1), upTo: .seconds(30))
   /// A release is given up after so many failures: the next holder's `acquire` takes the address anyway.
   static let releaseAttempts: Int = 3
   /// A node that stops waits so long for its last calls of the hook.

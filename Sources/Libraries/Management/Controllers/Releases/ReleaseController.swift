@@ -64,7 +64,8 @@ package actor ReleaseController: NodeComponent {
     await Reconciler(cluster, on: [.objects, .auxiliary], holding: .configuration).run {
       await judgeAll()
     } resign: {
-      (judged, judgedStep) = ([:], nil)
+      judged = [:]
+      judgedStep = nil
     }
     _ = await (closing, counting)
   }
@@ -98,7 +99,9 @@ package actor ReleaseController: NodeComponent {
   private func forgetStops() { stops = [:] }
 
   private func countStops() -> Reconciler.Next {
-    let (view, now, before) = (cluster.view, cluster.clock.milliseconds(), exchange(&stops, with: [:]))
+    let view = cluster.view
+    let now = cluster.clock.milliseconds()
+    let before = exchange(&stops, with: [:])
     for record in records(in: view) where record.release.phase.isUnderWay {
       // A host that is lost says nothing about a version.
       let workloads = view.workloadRecords(in: record.service.namespace).filter {
@@ -190,7 +193,8 @@ package actor ReleaseController: NodeComponent {
   private func removeIfOrphaned(_ record: ReleaseRecord, _ control: ControlState) async {
     guard control.objects[RecordKey(record.canary)] == nil else { return }
     var change = AuxiliaryChange()
-    (change.deletes, change.preconditions) = ([record.key], record.versions(in: control))
+    change.deletes = [record.key]
+    change.preconditions = record.versions(in: control)
     let isRemoved = try? await cluster.write(change, author: "the release of \(record.id)", within: ReleaseLimits.entryTime)
     if isRemoved != true { judged[record.service] = nil }
   }

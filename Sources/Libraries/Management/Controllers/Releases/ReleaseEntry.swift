@@ -10,18 +10,22 @@ import Telemetry
 public struct ReleaseEntry: Sendable {
   /// On the Canary. Its change makes the beginning and the end of a release revisions, which `history` shows.
   private static let annotation: String = "mesh-node.io/release"
-  private static let limits: JSONValue.Limits = JSONValue.Limits(
+  private static let limits: JSONValue.Limits = .init(
     bytes: ControlLimits.objectBytesMax, depth: 64, values: 100_000)
 
   private let next: ReleaseRecord
   private let control: ControlState
 
-  public init(_ next: ReleaseRecord, over control: ControlState) { (self.next, self.control) = (next, control) }
+  public init(_ next: ReleaseRecord, over control: ControlState) {
+    self.next = next
+    self.control = control
+  }
 
   /// The record alone, which nothing but a concurrent write can refuse.
   func bareChange(author: String) -> ConfigChange {
     var records = AuxiliaryChange()
-    (records.puts, records.preconditions) = ([next.put], next.versions(in: control))
+    records.puts = [next.put]
+    records.preconditions = next.versions(in: control)
     var change = ConfigChange(.apply([], isStrict: false), namespace: next.service.namespace, author: author)
     change.auxiliary = records
     return change
@@ -37,7 +41,8 @@ public struct ReleaseEntry: Sendable {
 
   /// The end of a release as a revision. After a promotion, the Service selects the candidate.
   public func endingChange(author: String) -> ConfigChange {
-    var (release, documents) = (next.release, [JSONValue]())
+    var release = next.release
+    var documents = [JSONValue]()
     if let canary = Self.document(next.canary, in: control) { documents.append(annotated(canary)) }
     if release.phase == .succeeded, release.written != release.candidate, let service = Self.document(next.service, in: control)
     {

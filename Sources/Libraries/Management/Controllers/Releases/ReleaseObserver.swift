@@ -23,7 +23,8 @@ public struct ReleaseObserver: Sendable {
     var facts = ReleaseDecision.Facts(
       now: cluster.clock.milliseconds(), selector: ReleaseRecord.selector(of: record.service, in: view.control))
     guard record.release.phase.isUnderWay else { return ReleaseDecision(record.release, plan, facts) }
-    let (workloads, sides) = (view.workloadRecords(in: record.service.namespace), record.sides)
+    let workloads = view.workloadRecords(in: record.service.namespace)
+    let sides = record.sides
     facts.hasHealthyCandidate = workloads.contains {
       $0.health == .healthy && sides.side(of: $0, behind: record.service.name) == .canary
     }

@@ -13,7 +13,7 @@ struct BorderPlanner {
   let local: ClusterLocal
   /// Why something is not exported, or a site cannot be dialled.
   private(set) var problems: [String] = []
-  private var news: SiteAdvertisement = SiteAdvertisement()
+  private var news: SiteAdvertisement = .init()
   private var newsTrust: TrustBundle?
   private var members: [Member] = []
   private var nodes: [NodeName: SocketAddress] = [:]
@@ -24,7 +24,7 @@ struct BorderPlanner {
     as border: BorderSettings?, _ siteSnapshot: SiteSnapshot, _ view: ClusterView, _ holdings: CertificateManager.Holdings,
     _ seal: SecretSeal
   ) throws -> BorderPlan {
-    var plan: BorderPlan = BorderPlan(
+    var plan = BorderPlan(
       site: SiteName.of(local.cluster, in: view.control), trustDomain: siteSnapshot.trustDomain, node: local.name,
       identity: try TLSIdentity(chain: holdings.node.chain, key: holdings.node.key), trust: holdings.trust)
     locate(view)
@@ -34,12 +34,13 @@ struct BorderPlanner {
     let port: UInt16? = border.port ?? border.address?.port
     plan.listenAddresses = local.listenHosts.all.compactMap { host in port.flatMap { SocketAddress(endpoint: host, port: $0) } }
     updateNews(siteSnapshot, holdings.trust)
-    (plan.isBorder, plan.news) = (true, news)
+    plan.isBorder = true
+    plan.news = news
     plan.isDraining = view.control.posture(of: local.name) != .active
     // A site that has not sent its CAs yet has its domain all the same.
     plan.takenDomains = siteSnapshot.takenDomains.union(siteSnapshot.ledger.records.values.compactMap(\.trustDomain))
     for (name, record) in siteSnapshot.ledger.records.sorted(by: { $0.key < $1.key }) {
-      let peer: BorderPlan.Peer = BorderPlan.Peer(
+      let peer = BorderPlan.Peer(
         record, key: seal.open(record.sealedKey), secret: seal.open(record.sealedSecret))
       plan.peers[name] = peer
       if peer.key == nil, peer.secret == nil, seal.isShared {
@@ -50,7 +51,10 @@ struct BorderPlanner {
   }
 
   private mutating func updateNews(_ siteSnapshot: SiteSnapshot, _ trust: TrustBundle) {
-    if trust != newsTrust { (news.trust, newsTrust) = (SiteTrust(trust), trust) }
+    if trust != newsTrust {
+      news.trust = SiteTrust(trust)
+      newsTrust = trust
+    }
     news.addresses = siteSnapshot.addresses
     guard let host = siteSnapshot.ledger.records.values.first(where: { $0.relation == .host }) else {
       return problems = news.export(siteSnapshot.exports, within: .site)
@@ -63,7 +67,8 @@ struct BorderPlanner {
 
   private mutating func locate(_ view: ClusterView) {
     guard view.members != members else { return }
-    (members, nodes) = (view.members, [:])
+    members = view.members
+    nodes = [:]
     let unseen: [(NodeName, NodeHosts)] = view.dialled.filter { view.member($0.name) == nil }.map { ($0.name, $0.hosts) }
     for (name, hosts) in unseen.reversed() + members.filter({ $0.state != .dead }).map({ ($0.name, $0.hosts) }) {
       let host: String = name == local.name ? local.listenHost : hosts.reached(from: local.hosts) ?? hosts.first

@@ -52,7 +52,7 @@ package actor SiteController: NodeComponent {
 
   private var planner: BorderPlanner
   private var markers: SiteMarkers
-  private var rows: BorderRows = BorderRows()
+  private var rows: BorderRows = .init()
   private var published: [BorderRow.Key: BorderRow] = [:]
   private var savedAt: ContinuousClock.Instant = .now
   private var plannedKeys: [DNSLabel: [UInt8]] = [:]
@@ -172,13 +172,13 @@ package actor SiteController: NodeComponent {
   private func use(_ plan: BorderPlan) throws {
     plannedKeys = plan.peers.compactMapValues(\.key)
     if let runtime { return runtime.use(plan) }
-    let surroundings: BorderRuntime.Surroundings = BorderRuntime.Surroundings(
+    let surroundings = BorderRuntime.Surroundings(
       lookUp: node.lookUp, wallMilliseconds: cluster.clock.milliseconds,
       observed: { [self] seen in
         writer.observation.withLock { $0 = seen }
         sites.changes.signal()
       })
-    let made: BorderRuntime = try BorderRuntime(plan, in: surroundings)
+    let made = try BorderRuntime(plan, in: surroundings)
     sites.runtime.withLock { $0 = made }
   }
 
@@ -216,7 +216,8 @@ package actor SiteController: NodeComponent {
     var status: LinkStatus = observed
     if status.paths != 0 { status.paths &+= pathsOffset }
     if status.isConnected, ledger.trust[site] == nil || writer.isBehind(site) {
-      (status.isConnected, status.problem) = (ledger.trust[site] != nil, "its newest CAs are not in this site's log yet")
+      status.isConnected = ledger.trust[site] != nil
+      status.problem = "its newest CAs are not in this site's log yet"
     }
     return status
   }

@@ -29,7 +29,9 @@ enum SiteRecordUpkeep {
       guard let enrolment = seen.enrolment, seal.open(record.sealedSecret) == enrolment.secret,
         !ledger.records.values.contains(where: { $0.name != old.name && $0.trustDomain == enrolment.trustDomain })
       else { return record }
-      (record.trustDomain, record.sealedKey, record.sealedSecret) = (enrolment.trustDomain, seal.seal(enrolment.key), [])
+      record.trustDomain = enrolment.trustDomain
+      record.sealedKey = seal.seal(enrolment.key)
+      record.sealedSecret = []
     }
     if let news = seen.news, !record.addresses.isEmpty {
       record.sealedSecret = []

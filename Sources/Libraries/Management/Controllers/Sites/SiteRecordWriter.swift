@@ -15,10 +15,10 @@ actor SiteRecordWriter {
   nonisolated let observation: Mutex<BorderObservation> = Mutex(BorderObservation())
   private nonisolated let unwritten: Mutex<Set<DNSLabel>> = Mutex([])
   private let cluster: any ClusterAccess
-  private let reconciler: Reconciler = Reconciler()
+  private let reconciler: Reconciler = .init()
   private let changed: @Sendable () -> Void
   private let tell: @Sendable (Notice) -> Void
-  private var records: SiteRecords = SiteRecords()
+  private var records: SiteRecords = .init()
   private var written: [DNSLabel: SiteTrust] = [:]
   private var isFrozen: Bool = false
 

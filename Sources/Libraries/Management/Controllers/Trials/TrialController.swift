@@ -76,7 +76,8 @@ package actor TrialController: NodeComponent {
       isPromotion
     {
       var refusal = ruling
-      (refusal.decision, refusal.reason) = (.drop, "the change is no longer valid: \(finding.object): \(finding.reason)")
+      refusal.decision = .drop
+      refusal.reason = "the change is no longer valid: \(finding.object): \(finding.reason)"
       try await carryOut(refusal, of: trial)
     }
   }

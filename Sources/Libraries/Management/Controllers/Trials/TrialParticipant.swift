@@ -22,7 +22,11 @@ package struct TrialParticipant: NodeComponent {
     cluster: any ClusterAccess, snapshots: SnapshotPublisher, traffic: TrafficRecorder,
     trouble: @escaping @Sendable () async -> String?, follow: @escaping @Sendable () async -> Void
   ) {
-    (self.cluster, self.snapshots, self.traffic, self.trouble, self.follow) = (cluster, snapshots, traffic, trouble, follow)
+    self.cluster = cluster
+    self.snapshots = snapshots
+    self.traffic = traffic
+    self.trouble = trouble
+    self.follow = follow
   }
 
   private var records: TrialRecords { TrialRecords(cluster.view.control) }
@@ -78,7 +82,8 @@ package struct TrialParticipant: NodeComponent {
 
   /// Takes part in a trial until it is cancelled at the trial's end.
   private func attend(_ trial: Trial) async {
-    let (node, counts) = (cluster.local.name, traffic.trialCounts)
+    let node = cluster.local.name
+    let counts = traffic.trialCounts
     guard trial.lives[node] == cluster.local.incarnation || trial.baseline[node] != nil else { return }
     let isTrialNode = trial.lives[node] != nil
     await traffic.catchUp()

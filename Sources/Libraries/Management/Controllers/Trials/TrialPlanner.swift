@@ -103,7 +103,8 @@ public struct TrialPlanner: Sendable {
     }
     guard object.key.kind == .configMap else { return nil }
     guard object.key == MeshConfiguration.key else { return "ConfigMaps hold authorities and budgets that all nodes share" }
-    let (before, after) = (MeshConfiguration.of(old), MeshConfiguration.of(object))
+    let before = MeshConfiguration.of(old)
+    let after = MeshConfiguration.of(object)
     let keepsTrust =
       before?.trustDomain == after?.trustDomain && before?.trustDomainAliases ?? [] == after?.trustDomainAliases ?? []
       && before?.caCertificates ?? [] == after?.caCertificates ?? []

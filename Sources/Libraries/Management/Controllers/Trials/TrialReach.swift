@@ -10,7 +10,7 @@ import Trials
 /// It reads the few fields that the kinds share from their canonical form. Where it cannot tell, it takes in more calls.
 struct TrialReach {
   private typealias Pattern = TrialScope.Pattern
-  private static let json: JSONValue.Limits = JSONValue.Limits(bytes: 1 << 20, depth: 128, values: 1 << 20)
+  private static let json: JSONValue.Limits = .init(bytes: 1 << 20, depth: 128, values: 1 << 20)
 
   let workloads: [WorkloadRow]
   /// The whole configuration.
@@ -88,7 +88,8 @@ struct TrialReach {
       return [Pattern(.received, to: scope), Pattern(.gateway, from: scope)]
     }
     return workloads.filter { scope.isEmpty || $0.namespace.string == scope }.flatMap { row -> [Pattern] in
-      let (own, labels) = (row.namespace.string, Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first })
+      let own = row.namespace.string
+      let labels = Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first }
       guard wanted.allSatisfy({ labels[$0.key] == $0.value.string }) else { return [] }
       if row.isGateway { return [Pattern(.gateway, from: own)] }
       let services = stored.filter { object in

@@ -40,7 +40,8 @@ struct DiscoverySession {
     if referrers.contains(type), subscriptions[.cluster]?.isAwaitingReply == true { return nil }
     // A client that reconnects asks for clusters before it asks for the routes that it has.
     let mayRemove = type != .cluster || referrers.allSatisfy { subscriptions[$0]?.isSettled ?? source.all($0).isEmpty }
-    let (nonce, isDelta) = ("\(responseCount + 1)", isDelta)
+    let nonce = "\(responseCount + 1)"
+    let isDelta = isDelta
     guard let update = subscriptions[type]?.update(from: source, nonce: nonce, isDelta: isDelta, mayRemove: mayRemove) else {
       return nil
     }

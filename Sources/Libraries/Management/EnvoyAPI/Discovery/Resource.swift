@@ -47,12 +47,17 @@ final class Resource: Sendable {
 
   init<Schema: NamedSchema>(_ name: String, _ message: Message<Schema>, onRejection: Rejection = .keepOlder) {
     let body = message.packed
-    (self.name, self.body, self.onRejection) = (name, body, onRejection)
+    self.name = name
+    self.body = body
+    self.onRejection = onRejection
     version = hexString(Array(SHA256.hash(body.value).prefix(Self.versionBytes)))
   }
 
   init(reported name: String, version: String) {
-    (self.name, self.version, body, onRejection) = (name, version, nil, .keepOlder)
+    self.name = name
+    self.version = version
+    body = nil
+    onRejection = .keepOlder
   }
 }
 

@@ -44,7 +44,8 @@ struct Subscription {
       if list.isEmpty, isNew || isWildcard && names.isEmpty {
         isWildcard = type.isListedInFull
       } else {
-        let (wanted, current) = (Set(list), isWildcard ? names.union(["*"]) : names)
+        let wanted = Set(list)
+        let current = isWildcard ? names.union(["*"]) : names
         if wanted != current { change(adding: wanted.subtracting(current), dropping: current.subtracting(wanted)) }
       }
       if isNew, request.hasVersion { for name in names { held[name] = Resource(reported: name, version: "") } }
@@ -55,7 +56,11 @@ struct Subscription {
     }
     isNew = false
     // Clients do not reply to responses of a type that they no longer watch.
-    if !isWildcard, names.isEmpty { (outstanding, owesResponse, held) = (nil, false, [:]) }
+    if !isWildcard, names.isEmpty {
+      outstanding = nil
+      owesResponse = false
+      held = [:]
+    }
   }
 
   private mutating func change(adding added: Set<String>, dropping dropped: Set<String>) {
@@ -71,7 +76,10 @@ struct Subscription {
       unanswered.insert(name)
       held[name] = nil
     }
-    if !added.isEmpty { (owesResponse, isStale) = (true, true) }
+    if !added.isEmpty {
+      owesResponse = true
+      isStale = true
+    }
   }
 
   private mutating func accept(_ resources: [Resource], _ revision: UInt64) {
@@ -122,7 +130,8 @@ struct Subscription {
     guard owesResponse || !update.changed.isEmpty || !update.removed.isEmpty else { return nil }
     // Equal names are kept once for all clients.
     for name in unanswered { if let shared = held[name]?.name { names.update(with: shared) } }
-    (owesResponse, unanswered) = (false, [])
+    owesResponse = false
+    unanswered = []
     outstanding = (nonce, source.revision, update.changed)
     return update
   }

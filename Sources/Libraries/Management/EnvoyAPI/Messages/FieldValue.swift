@@ -61,7 +61,8 @@ extension Duration: SingularValue {
 
   init(wireValue: WireValue?) {
     let parts = wireValue?.asPair
-    let (seconds, nanoseconds) = (Int(wireValue: parts?.first), Int(wireValue: parts?.second))
+    let seconds = Int(wireValue: parts?.first)
+    let nanoseconds = Int(wireValue: parts?.second)
     self = .seconds(Int32(clamping: seconds)) + .nanoseconds(Int32(clamping: nanoseconds))
   }
 

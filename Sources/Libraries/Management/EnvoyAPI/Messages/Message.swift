@@ -17,7 +17,10 @@ struct Field<Value: FieldValue>: ExpressibleByIntegerLiteral {
   var isWrapped = false
 
   init(integerLiteral number: Int) { self.number = number }
-  init(wrapped number: Int) { (self.number, isWrapped) = (number, true) }
+  init(wrapped number: Int) {
+    self.number = number
+    isWrapped = true
+  }
 }
 
 /// A protobuf message whose fields are read and set by name: `cluster.edsClusterConfig.serviceName = name`.

@@ -20,7 +20,8 @@ extension Cluster {
       return side.map { member in
         var endpoint = member
         let share = UInt64(max(1, member.weight)) * UInt64(percent) * Self.releaseWeightScale / total
-        (endpoint.weight, endpoint.localityShare) = (UInt32(clamping: max(1, share)), 0)
+        endpoint.weight = UInt32(clamping: max(1, share))
+        endpoint.localityShare = 0
         return endpoint
       }
     }

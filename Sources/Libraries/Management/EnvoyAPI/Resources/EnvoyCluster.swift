@@ -18,7 +18,9 @@ struct EnvoyCluster {
 
   init(_ cluster: Cluster, as form: ClusterReference.Form, _ snapshot: MeshSnapshot) {
     let cluster = cluster.withinSite.weighingRelease
-    (self.cluster, self.form, self.snapshot) = (cluster, form, snapshot)
+    self.cluster = cluster
+    self.form = form
+    self.snapshot = snapshot
     let mayLeave = !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual
     endpoints = cluster.endpoints.filter { $0.mesh == nil ? mayLeave : !cluster.tls.isOrigination }
     if endpoints.count < cluster.endpoints.count || cluster.discovery == .originalDestination {

@@ -43,7 +43,8 @@ struct GRPCCluster {
 
   init(_ cluster: Cluster, _ snapshot: MeshSnapshot) {
     let cluster = cluster.withinSite.weighingRelease
-    (self.cluster, self.snapshot) = (cluster, snapshot)
+    self.cluster = cluster
+    self.snapshot = snapshot
     // gRPC has one TLS configuration for a cluster, and only the certificates of its bootstrap file.
     let inMesh = cluster.endpoints.filter { $0.mesh != nil }
     let mayLeave = inMesh.isEmpty && !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual

@@ -11,7 +11,9 @@ final class GRPCResources: ResourceSource {
   private var made: [ResourceType: [String: Resource]] = [:]
 
   init(_ workload: LocalWorkload, isServer: Bool, _ shared: SharedResources) {
-    (self.workload, self.isServer, self.shared) = (workload, isServer, shared)
+    self.workload = workload
+    self.isServer = isServer
+    self.shared = shared
     translation = Translation(shared.snapshot)
     translation.noteFilters(of: workload)
   }

@@ -28,9 +28,11 @@ struct GRPCRoutes {
   }
 
   private func virtualHost(in table: RouteTable) -> VirtualHost? {
-    var (host, port): (Substring, UInt16) = (target[...], 80)
+    var host = target[...]
+    var port: UInt16 = 80
     if let colon = target.lastIndex(of: ":"), let number = UInt16(target[target.index(after: colon)...]) {
-      (host, port) = (target[..<colon], number)
+      host = target[..<colon]
+      port = number
     }
     guard let index = table.index(ofPort: port) else { return nil }
     let name = Array(host.lowercased().utf8)

@@ -23,8 +23,11 @@ struct PolicyFilters {
 
   /// - Parameter position: in the workload's ports.
   init(port position: Int, of workload: LocalWorkload, at enforcer: RBACRules.Enforcer, _ translation: Translation) {
-    (self.workload, self.enforcer, self.translation) = (workload, enforcer, translation)
-    (address, port) = (AddressForm.parse(workload.address), workload.ports[position].port)
+    self.workload = workload
+    self.enforcer = enforcer
+    self.translation = translation
+    address = AddressForm.parse(workload.address)
+    port = workload.ports[position].port
     let service = workload.services.indices.contains(position) ? workload.services[position] : nil
     let isShared = workload.sharedPorts[workload.ports[position].port] != nil
     let own = service.flatMap { isShared ? nil : workload.accessByService[$0] }
@@ -35,10 +38,14 @@ struct PolicyFilters {
   }
 
   init(_ listener: GatewayListener, of workload: LocalWorkload, _ translation: Translation) {
-    (self.workload, enforcer, self.translation) = (workload, .gateway, translation)
+    self.workload = workload
+    enforcer = .gateway
+    self.translation = translation
     let bound = AddressForm.parse(listener.bind ?? workload.address)
     let isKnown = bound?.contains { $0 != 0 } == true && !translation.snapshot.settings.proxy.expectsProxyProtocol
-    (address, port, access) = (isKnown ? bound : nil, listener.port, listener.access)
+    address = isKnown ? bound : nil
+    port = listener.port
+    access = listener.access
     extensions = workload.filters.filter { $0.appliesToClient(port: listener.port, passing: listener.gateways) }
     var place = PatchedRoute.Place(PatchSite(listener), nil)
     place.gateways = listener.gateways

@@ -93,7 +93,8 @@ final class SharedResources {
 
   func resources(of reference: ClusterReference) -> ClusterResources {
     if let known = clusters[reference] { return known }
-    let (cluster, name) = (snapshot.clusters[reference.index], reference.name(in: snapshot))
+    let cluster = snapshot.clusters[reference.index]
+    let name = reference.name(in: snapshot)
     let made =
       if case .proxyless(let layer) = reference.form {
         GRPCCluster(cluster, snapshot).resources(named: name, layer: layer)

@@ -70,10 +70,20 @@ struct OpenAPI {
 
   /// Field numbers of gnostic's OpenAPIv2.proto.
   private enum Field {
-    static let (swagger, paths, path, patch) = (1, 8, 2, 8)
-    static let (name, value, yaml) = (1, 2, 2)
-    static let (parameters, vendorExtension) = (8, 13)
-    static let (parameter, nonBodyParameter, queryParameter, location, parameterName) = (1, 2, 3, 2, 4)
+    static let swagger = 1
+    static let paths = 8
+    static let path = 2
+    static let patch = 8
+    static let name = 1
+    static let value = 2
+    static let yaml = 2
+    static let parameters = 8
+    static let vendorExtension = 13
+    static let parameter = 1
+    static let nonBodyParameter = 2
+    static let queryParameter = 3
+    static let location = 2
+    static let parameterName = 4
   }
 
   /// Paths without definitions, in protobuf.

@@ -20,7 +20,8 @@ struct Catalog: Sendable {
   /// Stands in until Flagger's own definition is installed. Under either, the mesh's Canaries are objects of the configuration.
   private static let canaries: Resource = {
     var resource = Resource(ObjectKind.canary.group, ObjectKind.canary.documentKind, .auxiliary)
-    (resource.versions, resource.hasStatusSubresource) = (ObjectKind.canary.duties.servedVersions, true)
+    resource.versions = ObjectKind.canary.duties.servedVersions
+    resource.hasStatusSubresource = true
     resource.columns = [Column("Status", ".status.phase"), Column("Weight", ".status.canaryWeight"), .age]
     return resource
   }()
@@ -53,7 +54,8 @@ struct Catalog: Sendable {
       resource.categories = [kind.group == GatewayAPI.group ? "gateway-api" : "envoy-gateway"]
       resource.hasStatusSubresource = kind != .referenceGrant
     } else if kind.group == CertManager.group {
-      (resource.categories, resource.hasStatusSubresource) = (["cert-manager"], true)
+      resource.categories = ["cert-manager"]
+      resource.hasStatusSubresource = true
     } else if resource.isExtension {
       resource.categories = ["istio-io", kind.group.replacing(".", with: "-")]
       resource.hasStatusSubresource = true

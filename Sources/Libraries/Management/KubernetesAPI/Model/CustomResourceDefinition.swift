@@ -17,7 +17,8 @@ struct CustomResourceDefinition {
 
   /// Such a definition is kept, because charts and installation guides bring it, and is not used.
   var isOfBuiltInKind: Bool {
-    let (plural, kind) = (names.string(at: "plural"), names.string(at: "kind"))
+    let plural = names.string(at: "plural")
+    let kind = names.string(at: "kind")
     // Of Envoy Gateway's and cert-manager's kinds only some are built in.
     let isWholeGroup = group != ObjectKind.backendTrafficPolicy.group && group != CertManager.group
     return Catalog.builtIn.contains {
@@ -73,7 +74,8 @@ struct CustomResourceDefinition {
     func require(_ condition: Bool, _ field: String, _ message: String) {
       if !condition { causes.append(.init(field: field, message: message)) }
     }
-    let (plural, kind) = (names.string(at: "plural"), names.string(at: "kind"))
+    let plural = names.string(at: "plural")
+    let kind = names.string(at: "kind")
     require(NameForm.isSubdomain(group) && group.contains("."), "spec.group", "must be a domain such as example.com")
     require(NameForm.isLabel(plural), "spec.names.plural", "must be a lower-case DNS label")
     require(NameForm.isLabel(kind.lowercased()), "spec.names.kind", "must be a name of letters and digits")

@@ -77,7 +77,8 @@ extension MergeSchema {
 
   /// Removes fields, and the maps and lists that this leaves empty, unless a manager still owns them or something in them.
   func removing(_ removed: FieldSet, from object: JSONValue, keeping owned: FieldSet) -> JSONValue {
-    let (affected, needed) = (removed.withAncestors, owned.withAncestors)
+    let affected = removed.withAncestors
+    let needed = owned.withAncestors
     func pruned(_ value: JSONValue, _ field: ManagedPath, _ path: String) -> JSONValue? {
       guard field.isEmpty || affected.contains(field) else { return value }
       if removed.contains(field), !needed.contains(field) { return nil }

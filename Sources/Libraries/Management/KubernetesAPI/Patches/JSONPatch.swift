@@ -21,7 +21,8 @@ struct JSONPatch {
     }
     var state = JSONPatch(document: target)
     for operation in operations where try !state.perform(operation) {
-      let (name, path) = (operation.string(at: "op"), operation.string(at: "path"))
+      let name = operation.string(at: "op")
+      let path = operation.string(at: "path")
       let reason = name == "test" ? "the value differs" : "there is no such path"
       throw StatusError(.invalid, "JSON patch: \(name) \(path): \(reason)", causes: [.init(field: path, message: reason)])
     }

@@ -26,7 +26,9 @@ struct ManagedFields {
   private let now: Int64
 
   init(_ items: [JSONValue], schema: MergeSchema, apiVersion: String, now: Int64) {
-    (self.schema, self.apiVersion, self.now) = (schema, apiVersion, now)
+    self.schema = schema
+    self.apiVersion = apiVersion
+    self.now = now
     entries = items.map { item in
       Entry(
         manager: Manager(
@@ -51,7 +53,8 @@ struct ManagedFields {
 
   /// Any write but an apply: changed fields go to the writer.
   mutating func recordUpdate(from old: JSONValue, to new: JSONValue, by manager: Manager) {
-    let (before, after) = (schema.fields(of: old), schema.fields(of: new))
+    let before = schema.fields(of: old)
+    let after = schema.fields(of: new)
     let changed = FieldSet(after.filter { before[$0.key] != $0.value }.keys)
     let kept = FieldSet(after.keys).withAncestors.subtracting(changed)
     for index in entries.indices { entries[index].fields.formIntersection(kept) }
@@ -66,7 +69,8 @@ struct ManagedFields {
   ) throws -> JSONValue {
     let wanted = FieldSet(schema.fields(of: applied).keys)
     let merged = defaulted(schema.merging(applied, into: live))
-    let (before, after) = (schema.fields(of: live), schema.fields(of: merged))
+    let before = schema.fields(of: live)
+    let after = schema.fields(of: merged)
     let changed = wanted.filter { before[$0] != nil && before[$0] != after[$0] && before[$0] != .object([:]) }
     if !force {
       // Moving from client-side apply, kubectl may take the fields that still have the value that it applied last.

@@ -56,7 +56,12 @@ struct ResourceRequest: Sendable {
         ? ": workloads are processes of their hosts, not containers" : ""
       throw StatusError(.notFound, "mesh-node has no \(resource.plural)/\(subresource)\(reason)")
     }
-    (self.http, self.resource, self.version, self.name, self.verb, self.query) = (http, resource, version, name, verb, query)
+    self.http = http
+    self.resource = resource
+    self.version = version
+    self.name = name
+    self.verb = verb
+    self.query = query
     guard (isStatus ? Resource.statusVerbs : resource.verbs).contains(verb) else {
       let reason = resource.storage == .view ? ": they are a read-only view of the mesh; \(MeshView.advice)" : ""
       throw StatusError(.methodNotAllowed, "cannot \(verb.rawValue) \(resource.qualifiedName)\(reason)")

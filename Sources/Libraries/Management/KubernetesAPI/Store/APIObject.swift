@@ -15,7 +15,9 @@ final class APIObject: Sendable {
   let otherMembersText: ArraySlice<UInt8>
 
   init(_ json: JSONValue, version: ResourceVersion, written: LogIndex) {
-    (self.json, self.version, self.written) = (json, version, written)
+    self.json = json
+    self.version = version
+    self.written = written
     name = json.objectName
     labels = json[metadata: "labels"]?.members?.compactMapValues(\.string) ?? [:]
     var metadata = json["metadata"] ?? [:]

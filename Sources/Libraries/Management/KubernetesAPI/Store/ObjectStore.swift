@@ -126,7 +126,10 @@ actor ObjectStore {
     eviction = Task {
       do { try await Task.sleep(for: KubernetesLimits.cacheLifetime) } catch { return }
       caches = caches.filter { watchers[$0.key] != nil }
-      if caches.isEmpty { (views, mesh) = (ViewBuilder(), MeshState(of: node, snapshot: nil)) }
+      if caches.isEmpty {
+        views = ViewBuilder()
+        mesh = MeshState(of: node, snapshot: nil)
+      }
       eviction = nil
     }
   }
@@ -165,7 +168,8 @@ actor ObjectStore {
     }
     let backlog = try watcher.backlog(in: cache, mesh)
     nextWatcher += 1
-    let (id, name) = (nextWatcher, watcher.resource.qualifiedName)
+    let id = nextWatcher
+    let name = watcher.resource.qualifiedName
     watcher.channel.openStream { Task { await self.endWatch(id, of: name) } }
     watcher.send(backlog, at: mesh.now)
     if watcher.wantsInitialBookmark { watcher.sendBookmark(cache.version, endsInitialEvents: true) }

@@ -34,7 +34,8 @@ struct Watcher: Sendable {
   init(
     _ request: ResourceRequest, of user: APIUser, _ credential: APICredential, channel: any ResponseChannel, secondsMax: Int64
   ) throws {
-    (self.user, self.credential) = (user, credential)
+    self.user = user
+    self.credential = credential
     let query = request.query
     resource = request.resource
     selector = try ObjectSelector(request)

@@ -40,7 +40,9 @@ struct ViewBuilder {
     func name(_ key: ObjectKey) -> ObjectName { ObjectName(namespace: key.namespace, name: key.name) }
     let written: [StoredObject]
     switch decoder.change(to: mesh.control, secrets: mesh.secrets) {
-    case .everything(let all): (decoded, written) = ([:], all)
+    case .everything(let all):
+      decoded = [:]
+      written = all
     case .some(let gone, let put):
       for key in gone { decoded[key.kind]?[name(key)] = nil }
       written = put

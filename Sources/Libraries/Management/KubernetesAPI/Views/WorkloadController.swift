@@ -43,7 +43,8 @@ struct WorkloadController {
 
   /// A merge patch of the stored object.
   var overlay: JSONValue {
-    let (all, ready) = (JSONValue.integer(workloads.count), JSONValue.integer(readyCount))
+    let all = JSONValue.integer(workloads.count)
+    let ready = JSONValue.integer(readyCount)
     var overlay: JSONValue
     if resource.kind == "DaemonSet" {
       overlay = [
@@ -65,7 +66,8 @@ struct WorkloadController {
   ]
 
   private func replicas(alsoAs names: [String]) -> JSONValue {
-    let (all, ready) = (JSONValue.integer(workloads.count), JSONValue.integer(readyCount))
+    let all = JSONValue.integer(workloads.count)
+    let ready = JSONValue.integer(readyCount)
     var status: JSONValue = ["replicas": all, "readyReplicas": ready, "availableReplicas": ready]
     for name in names { status[at: name] = all }
     return ["spec": ["replicas": all], "status": status]

@@ -188,7 +188,8 @@ extension JSONValue {
 
   /// The annotation is not sealed. Its keys are enough for kubectl to know which values to remove.
   fileprivate var withoutLastAppliedValues: JSONValue {
-    var (secret, applied) = (self, lastApplied)
+    var secret = self
+    var applied = lastApplied
     for field in ["data", "stringData"] {
       let blanked = applied?[field]?.members?.mapValues { _ in JSONValue.string("") }
       applied?[at: field] = blanked.map { .object($0) }

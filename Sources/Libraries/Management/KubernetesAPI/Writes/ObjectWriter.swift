@@ -109,7 +109,8 @@ struct ObjectWriter {
   }
 
   private func plan(_ shown: JSONValue, _ reading: ObjectStore.Reading) async throws -> Transaction {
-    let (mesh, name) = (reading.mesh, shown.objectName)
+    let mesh = reading.mesh
+    let name = shown.objectName
     if shown.isTerminating, shown.finalizers.isEmpty {
       var deletion = Deletion(in: mesh, catalog: catalog, by: user)
       try deletion.delete(resource.key(name), isFinalized: true)

@@ -9,8 +9,8 @@ public final class GuardCoverage {
   ]
 
   private let scene: GuardScene
-  private lazy var ports: GuardedPorts = GuardedPorts(scene)
-  private lazy var shadowed: ShadowedRoutes = ShadowedRoutes(scene)
+  private lazy var ports: GuardedPorts = .init(scene)
+  private lazy var shadowed: ShadowedRoutes = .init(scene)
   /// Without their Secrets, which do not change what they are attached to.
   private lazy var logins: [ObjectKey: LoginAttachments.Policy] = {
     let written: [StoredObject] = LoginAttachments.kinds.subtracting([.secret]).flatMap(scene.all)
@@ -34,7 +34,7 @@ public final class GuardCoverage {
   public var all: [GuardGap] { Self.guardKinds.flatMap(scene.all).sorted { $0.key < $1.key }.flatMap { gaps(of: $0.object) } }
 
   public func gaps(of object: MeshObject) -> [GuardGap] {
-    let reach: PolicyReach = PolicyReach(scene, object.key)
+    let reach = PolicyReach(scene, object.key)
     switch object.spec {
     case .securityPolicy(let policy):
       guard scene.isWhole else { return [] }
@@ -50,7 +50,8 @@ public final class GuardCoverage {
     default:
       let unattached: [GuardGap] = reach.gaps(of: object)
       guard scene.isWhole, let target = object.guardTarget else { return unattached }
-      let (unjudged, misnumbered) = (UnjudgedProtocols(object, scene), ServicePortValues(object))
+      let unjudged = UnjudgedProtocols(object, scene)
+      let misnumbered = ServicePortValues(object)
       guard unjudged != nil || !misnumbered.isEmpty || object.deniesRemoteAddresses else { return unattached }
       let selected: [GuardedPort] = ports.selected(by: target, in: object.key.namespace)
       return unattached + (unjudged?.gaps(at: selected) ?? []) + misnumbered.gaps(at: selected)
@@ -84,13 +85,14 @@ public final class GuardCoverage {
     let touchesPorts: Bool = changed.contains { portKinds.contains($0.kind) }
     let touchesLogins: Bool = changed.contains { LoginAttachments.kinds.contains($0.kind) && $0.kind != .secret }
     guard touchesPorts || touchesLogins else { return [] }
-    let (own, namespaces) = (Set(changed), Set(changed.map(\.namespace)))
+    let own = Set(changed)
+    let namespaces = Set(changed.map(\.namespace))
     let isOfTeam: Bool = !namespaces.isDisjoint(with: settings.teams)
     let concerned: Set<ObjectKey> = index.dependentGuards.filter { key in
       (key.kind == .securityPolicy ? touchesLogins : touchesPorts) && !own.contains(key)
         && (!isOfTeam || namespaces.contains(key.namespace))
     }
-    let coverage: GuardCoverage = GuardCoverage(index, settings: settings)
+    let coverage = GuardCoverage(index, settings: settings)
     return concerned.sorted().compactMap { index[$0]?.object }.flatMap { coverage.gaps(of: $0) }.filter { $0.effect != .remark }
   }
 

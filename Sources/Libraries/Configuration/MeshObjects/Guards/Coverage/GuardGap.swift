@@ -17,7 +17,8 @@ public struct GuardGap: Hashable, Sendable {
     _ effect: Effect, of key: ObjectKey, code: String, at path: FieldPath, _ reason: String, hint: String?,
     severity: Finding.Severity = .warning
   ) {
-    (self.key, self.effect) = (key, effect)
+    self.key = key
+    self.effect = effect
     finding = Finding(severity: severity, code: code, object: key.description, path: path, reason: reason, hint: hint)
   }
 

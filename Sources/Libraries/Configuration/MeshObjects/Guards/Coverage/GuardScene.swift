@@ -18,14 +18,16 @@ final class GuardScene {
   private(set) lazy var placements: [GatewayAPI.Placement] = all(.kubernetesGateway).compactMap { stored in
     guard case .kubernetesGateway(let gateway) = stored.object.spec, stored.object.foreignClass(among: { self[$0] }) == nil
     else { return nil }
-    var placement: GatewayAPI.Placement = GatewayAPI.Placement(gateway, stored.key, of: stored.object) { self[$0] }
+    var placement = GatewayAPI.Placement(gateway, stored.key, of: stored.object) { self[$0] }
     placement.isOfTeam = settings.teams.contains(stored.key.namespace)
     return placement
   }
 
   /// - Parameter isWhole: nil: where the settings know the workloads.
   init(_ objects: [ObjectKey: StoredObject], _ settings: ReferenceRules.Settings, isWhole: Bool? = nil) {
-    (self.objects, self.settings, self.isWhole) = (objects, settings, isWhole ?? (settings.workloads != nil))
+    self.objects = objects
+    self.settings = settings
+    self.isWhole = isWhole ?? (settings.workloads != nil)
   }
 
   var rootNamespace: String { mesh?.rootNamespace ?? settings.rootNamespace }

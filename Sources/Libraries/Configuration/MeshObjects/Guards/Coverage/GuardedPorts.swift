@@ -70,7 +70,7 @@ final class GuardedPorts {
         ports(of: $0)
       }
     case "ServiceEntry":
-      let key: ObjectKey = ObjectKey(kind: .serviceEntry, namespace: namespace, name: reference.name)
+      let key = ObjectKey(kind: .serviceEntry, namespace: namespace, name: reference.name)
       guard case .serviceEntry(let entry)? = scene[key]?.spec else { return [] }
       return entry.ports.map { port in
         let spoken: PortProtocol = ProtocolSelection.select(appProtocol: port.protocol, name: port.name, number: port.number)
@@ -116,7 +116,7 @@ final class GuardedPorts {
     if workload.ports.isEmpty { return ports(declaredBy: object) }
     return service.ports.compactMap { port in
       guard let own = workload.port(behind: port, isOnlyOne: service.ports.count == 1) else { return nil }
-      let traffic: GuardedPort.Traffic = GuardedPort.Traffic(port)
+      let traffic = GuardedPort.Traffic(port)
       return GuardedPort(
         owner: "\(object.key.namespace)/\(object.key.name)", number: own.port, servicePort: port.port,
         traffic: traffic == .undeclared && !own.protocol.isHTTP ? .connections : traffic)
@@ -137,7 +137,7 @@ final class GuardedPorts {
   // MARK: Gateways
 
   private func ports(ofGateway workload: Workload) -> [GuardedPort] {
-    let scope: GatewayScope = GatewayScope(scene[GatewayScope.key])
+    let scope = GatewayScope(scene[GatewayScope.key])
     let site: GatewaySite = workload.site(at: [])
     var found: [GuardedPort] = scene.placements.filter { serves(workload, $0) }.flatMap { ports(of: $0, at: workload) }
     for stored in scene.all(.gateway) {

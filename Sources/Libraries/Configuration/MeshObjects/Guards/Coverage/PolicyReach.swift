@@ -21,10 +21,14 @@ struct PolicyReach {
   private let key: ObjectKey
   private var namespace: String { key.namespace }
 
-  init(_ scene: GuardScene, _ key: ObjectKey) { (self.scene, self.key) = (scene, key) }
+  init(_ scene: GuardScene, _ key: ObjectKey) {
+    self.scene = scene
+    self.key = key
+  }
 
   func gaps(of object: MeshObject) -> [GuardGap] {
-    let (selector, workloadSelector) = (FieldPath.spec / "selector", FieldPath.spec / "workloadSelector")
+    let selector = FieldPath.spec / "selector"
+    let workloadSelector = FieldPath.spec / "workloadSelector"
     switch object.spec {
     case .peerAuthentication(let policy):
       if namespace == scene.rootNamespace, policy.target.matchLabels?.isEmpty == false {

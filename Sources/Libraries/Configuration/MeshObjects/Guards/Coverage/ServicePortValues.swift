@@ -19,7 +19,8 @@ struct ServicePortValues {
   var isEmpty: Bool { values.isEmpty }
 
   func gaps(at ports: [GuardedPort]) -> [GuardGap] {
-    let (seen, written) = (Set(ports.map(\.number)), Set(values.map(\.port)))
+    let seen = Set(ports.map(\.number))
+    let written = Set(values.map(\.port))
     let byServicePort: [UInt16: GuardedPort] = Dictionary(ports.map { ($0.servicePort, $0) }) { first, _ in first }
     let found: [GuardGap] = values.compactMap { value in
       // Whoever lists both numbers has missed nothing.

@@ -103,7 +103,8 @@ final class ShadowedRoutes {
 
   private static func takesRequests(_ rival: StoredObject, of own: StoredObject) -> Bool {
     let taken: [String] = Array(prefixes(of: rival, unconditional: true).prefix(comparedMax))
-    let (everything, paths) = (prefixes(of: own, unconditional: true).contains("/"), prefixes(of: own, unconditional: false))
+    let everything = prefixes(of: own, unconditional: true).contains("/")
+    let paths = prefixes(of: own, unconditional: false)
     return everything && taken.contains("/")
       || paths.prefix(comparedMax).contains { path in taken.contains { $0 != "/" && path.hasPrefix($0) } }
   }

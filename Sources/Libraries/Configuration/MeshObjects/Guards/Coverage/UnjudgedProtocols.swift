@@ -33,17 +33,20 @@ struct UnjudgedProtocols {
       fate = { port in policy.rules.map { Self.fate(of: port, under: $0, policy.target) }.max() ?? .unselected }
     case .requestAuthentication(let policy):
       let isRequired: Bool = policy.rules.contains(where: \.isRequired)
-      (subject, remedy) = ("a RequestAuthentication", elsewhere)
+      subject = "a RequestAuthentication"
+      remedy = elsewhere
       fate = { port in isRequired ? (port.isOpaque ? .unjudged : .beside) : port.isOpaque ? .beside : .unselected }
     case .proxyExtension(let plugin):
       guard !plugin.binding.filter.isNetwork, [.authentication, .authorization].contains(plugin.phase) else { return nil }
-      (subject, remedy) = ("the plug-in", "give match the ports that it is for, or \(elsewhere)")
+      subject = "the plug-in"
+      remedy = "give match the ports that it is for, or \(elsewhere)"
       fate = { Self.fate(of: $0, under: plugin.binding.matches) }
       if plugin.binding.matches.allSatisfy({ $0.side == .server }) { inboundMatches = plugin.binding.matches }
     case .envoyFilter(let filter):
       let matches: [FilterBinding.Match] = filter.patches.compactMap(\.guardedTraffic)
       if matches.isEmpty { return nil }
-      (subject, remedy) = ("its HTTP filter", "give match the port that it is for, or \(elsewhere)")
+      subject = "its HTTP filter"
+      remedy = "give match the port that it is for, or \(elsewhere)"
       fate = { Self.fate(of: $0, under: matches) }
       if matches.allSatisfy({ $0.side != nil }) { inboundMatches = matches }
     default: return nil

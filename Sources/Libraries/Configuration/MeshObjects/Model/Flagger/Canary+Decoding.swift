@@ -68,7 +68,8 @@ extension Canary.Analysis: FieldDecodable {
   }
 
   private mutating func readWeights(_ fields: inout Fields) {
-    let (step, most) = (fields.int("stepWeight", in: 1...100), fields.int("maxWeight", in: 1...100))
+    let step = fields.int("stepWeight", in: 1...100)
+    let most = fields.int("maxWeight", in: 1...100)
     let listed = fields.ints("stepWeights", in: 1...100)
     if !listed.isEmpty {
       if step != nil { fields.error("stepWeights", "write either this or stepWeight") }
@@ -76,7 +77,8 @@ extension Canary.Analysis: FieldDecodable {
       if !zip(listed, listed.dropFirst()).allSatisfy(<) { fields.error("stepWeights", "the weights have to rise") }
       weights = listed
     } else if step != nil || most != nil {
-      let (step, most) = (step ?? 10, most ?? 50)
+      let step = step ?? 10
+      let most = most ?? 50
       weights = Array(stride(from: step, to: most, by: step)) + [most]
     }
     guard weights.contains(where: { $0 > Canary.weightMax }) else { return }
@@ -123,7 +125,10 @@ extension Canary.Analysis: FieldDecodable {
     let min: Double?
     let max: Double?
 
-    init(_ fields: inout Fields) { (min, max) = (fields.number("min", in: Self.values), fields.number("max", in: Self.values)) }
+    init(_ fields: inout Fields) {
+      min = fields.number("min", in: Self.values)
+      max = fields.number("max", in: Self.values)
+    }
   }
 }
 

@@ -363,7 +363,10 @@ extension DestinationRule.ClientTLS: FieldDecodable {
       }
     case .istioMutual:
       if files || credentialName != nil {
-        (clientCertificate, privateKey, caCertificates, credentialName) = (nil, nil, nil, nil)
+        clientCertificate = nil
+        privateKey = nil
+        caCertificates = nil
+        credentialName = nil
         fields.report.warning(fields.path / "mode", "ISTIO_MUTUAL uses the workload's identity: certificate fields are ignored")
       }
       if !subjectAltNames.isEmpty {

@@ -37,9 +37,14 @@ extension EnvoyFilter.Patch: FieldDecodable {
       fields.error("patch", "missing patch")
       return
     }
-    (applyTo, operation, filterClass) = (target, change.operation, change.filterClass)
+    applyTo = target
+    operation = change.operation
+    filterClass = change.filterClass
     if let written {
-      (match, proxy, filter, subFilter) = (written.conditions, written.proxy, written.filter, written.subFilter)
+      match = written.conditions
+      proxy = written.proxy
+      filter = written.filter
+      subFilter = written.subFilter
     }
     if filterClass != .unspecified && target != .httpFilter {
       fields.report.warning(fields.path / "patch" / "filterClass", "has an effect only with HTTP_FILTER")

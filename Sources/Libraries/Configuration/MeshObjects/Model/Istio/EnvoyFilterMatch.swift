@@ -21,7 +21,8 @@ struct EnvoyFilterMatch: FieldDecodable {
     conditions = PatchMatch(context: fields.name("context") ?? .any)
     let listener: Listener? = fields.object("listener")
     if let listener { conditions.listener = listener.conditions }
-    (filter, subFilter) = (listener?.filter?.name, listener?.filter?.subFilter)
+    filter = listener?.filter?.name
+    subFilter = listener?.filter?.subFilter
     if let routes: Routes = fields.object("routeConfiguration") { conditions.routes = routes.conditions }
     if let cluster: Cluster = fields.object("cluster") { conditions.cluster = cluster.conditions }
     _ = fields.object("waypoint") as Waypoint?
@@ -36,8 +37,10 @@ struct EnvoyFilterMatch: FieldDecodable {
   private struct Cluster: FieldDecodable {
     var conditions = PatchMatch.Cluster()
     init(_ fields: inout Fields) {
-      (conditions.name, conditions.service) = (fields.text("name"), fields.text("service"))
-      (conditions.subset, conditions.port) = (fields.text("subset"), fields.portNumber("portNumber"))
+      conditions.name = fields.text("name")
+      conditions.service = fields.text("service")
+      conditions.subset = fields.text("subset")
+      conditions.port = fields.portNumber("portNumber")
     }
   }
 
@@ -47,7 +50,8 @@ struct EnvoyFilterMatch: FieldDecodable {
 
     init(_ fields: inout Fields) {
       let chain: Chain? = fields.object("filterChain")
-      (conditions, filter) = (chain?.conditions ?? PatchMatch.Listener(), chain?.filter)
+      conditions = chain?.conditions ?? PatchMatch.Listener()
+      filter = chain?.filter
       conditions.name = fields.text("name")
       if let port = fields.portNumber("portNumber") { conditions.ports.append(port) }
       _ = fields.string("listenerFilter")
@@ -60,7 +64,8 @@ struct EnvoyFilterMatch: FieldDecodable {
     let filter: Filter?
 
     init(_ fields: inout Fields) {
-      (conditions.chain, conditions.serverName) = (fields.text("name"), fields.text("sni"))
+      conditions.chain = fields.text("name")
+      conditions.serverName = fields.text("sni")
       conditions.transportProtocol = fields.text("transportProtocol")
       conditions.applicationProtocols = fields.text("applicationProtocols")?.split(separator: ",").map(String.init) ?? []
       if let port = fields.portNumber("destinationPort") { conditions.ports.append(port) }
@@ -83,8 +88,10 @@ struct EnvoyFilterMatch: FieldDecodable {
     var conditions: PatchMatch.Routes
     init(_ fields: inout Fields) {
       conditions = (fields.object("vhost") as Host?)?.conditions ?? PatchMatch.Routes()
-      (conditions.name, conditions.port) = (fields.text("name"), fields.portNumber("portNumber"))
-      (conditions.portName, conditions.gateway) = (fields.text("portName"), fields.text("gateway"))
+      conditions.name = fields.text("name")
+      conditions.port = fields.portNumber("portNumber")
+      conditions.portName = fields.text("portName")
+      conditions.gateway = fields.text("gateway")
     }
   }
 
@@ -92,14 +99,16 @@ struct EnvoyFilterMatch: FieldDecodable {
     var conditions: PatchMatch.Routes
     init(_ fields: inout Fields) {
       conditions = (fields.object("route") as Route?)?.conditions ?? PatchMatch.Routes()
-      (conditions.virtualHost, conditions.domain) = (fields.text("name"), fields.text("domainName"))
+      conditions.virtualHost = fields.text("name")
+      conditions.domain = fields.text("domainName")
     }
   }
 
   private struct Route: FieldDecodable {
     var conditions = PatchMatch.Routes()
     init(_ fields: inout Fields) {
-      (conditions.route, conditions.action) = (fields.text("name"), fields.name("action") ?? .any)
+      conditions.route = fields.text("name")
+      conditions.action = fields.name("action") ?? .any
     }
   }
 

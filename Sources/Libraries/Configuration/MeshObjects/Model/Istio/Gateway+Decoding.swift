@@ -140,7 +140,8 @@ extension Gateway.TLS: FieldDecodable {
 
     // Before Istio 1.5, a credentialName needed these two beside it.
     if credentialName != nil, serverCertificate == "sds", privateKey == "sds" {
-      (serverCertificate, privateKey) = (nil, nil)
+      serverCertificate = nil
+      privateKey = nil
       fields.report.deprecated(fields.path / "privateKey", use: "credentialName alone")
     }
     let files = serverCertificate != nil || privateKey != nil

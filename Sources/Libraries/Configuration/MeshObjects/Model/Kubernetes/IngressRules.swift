@@ -15,7 +15,9 @@ package struct IngressRules {
   /// - Parameter objects: Ingresses, IngressClasses and Services, oldest first.
   package init(_ objects: [StoredObject], domain: String, rootNamespace: String, adopted: AdoptedClasses = AdoptedClasses(nil))
   {
-    (self.domain, self.rootNamespace, self.adopted) = (domain, rootNamespace, adopted)
+    self.domain = domain
+    self.rootNamespace = rootNamespace
+    self.adopted = adopted
     for stored in objects {
       switch stored.object.spec {
       case .ingressClass(let value): classes[stored.key.name] = value

@@ -28,7 +28,8 @@ extension KubernetesService: FieldDecodable {
       fields.error("sessionAffinityConfig", "belongs to sessionAffinity: ClientIP")
     }
     publishesNotReadyAddresses = fields.bool("publishNotReadyAddresses") ?? false
-    let (families, policy) = (fields.strings("ipFamilies"), fields.string("ipFamilyPolicy"))
+    let families = fields.strings("ipFamilies")
+    let policy = fields.string("ipFamilyPolicy")
     wantsIPv6 = families.contains("IPv6") || policy == "PreferDualStack" || policy == "RequireDualStack"
     // Kubernetes owns this schema and adds to it; what is not read here does not describe the mesh.
     fields.ignoreUnread()

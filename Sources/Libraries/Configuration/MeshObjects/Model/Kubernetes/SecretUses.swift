@@ -54,7 +54,7 @@ package struct SecretUses: Sendable {
 
   /// The SecurityPolicies that guard the Gateways of a gateway workload.
   package func logins(of workload: WorkloadRecord, hosts: [String]) -> [LoginAttachments.Policy] {
-    let site: GatewaySite = GatewaySite(workload, hosts: hosts)
+    let site = GatewaySite(workload, hosts: hosts)
     return logins.filter { policy in
       policy.gateways.contains { key in
         guard case .gateway(let gateway)? = objects.first(where: { $0.key == key })?.object.spec else {
@@ -131,7 +131,8 @@ extension MeshObject {
   /// A sealed Secret with the values that another node has opened; any other object as it is.
   package func holding(_ values: [String: [UInt8]]) -> MeshObject {
     guard case .secret(var secret) = spec else { return self }
-    (secret.data, secret.isSealed) = (values, false)
+    secret.data = values
+    secret.isSealed = false
     return MeshObject(key: key, meta: meta, spec: .secret(secret), canonical: canonical)
   }
 }

@@ -97,7 +97,8 @@ private struct ClusterMergePatch {
   }
 
   private static func pings(_ fields: inout Fields) -> HTTP2KeepAlive? {
-    let (interval, timeout) = (fields.envoyDuration("interval"), fields.envoyDuration("timeout"))
+    let interval = fields.envoyDuration("interval")
+    let timeout = fields.envoyDuration("timeout")
     guard let interval, let timeout, interval > .zero, timeout > .zero else { return nil }
     return HTTP2KeepAlive(interval: interval, timeout: timeout)
   }

@@ -34,7 +34,8 @@ private enum ListenerFilterPatch {
 
   /// The options of `setsockopt` on Linux that set up TCP keepalive.
   private static func keepAlive(_ value: inout Fields) -> TCPKeepAlive? {
-    var (probes, isOn) = (TCPKeepAlive(), false)
+    var probes = TCPKeepAlive()
+    var isOn = false
     _ = value.messages("socket_options") { option -> Bool? in
       option.ignore("description", "state")
       let number = option.envoyInt("int_value") ?? 0

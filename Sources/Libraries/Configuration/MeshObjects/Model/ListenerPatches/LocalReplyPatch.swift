@@ -31,7 +31,8 @@ enum LocalReplyPatch {
     let action = fields.envoyChoice("append_action", actions) ?? actions[0]
     let replaces = fields.envoyBool("append") == false || action != actions[0]
     return fields.message("header") { pair -> (HeaderOperations.Field, replaces: Bool)? in
-      let (name, value) = (pair.requiredString("key"), pair.headerValue("value") ?? "")
+      let name = pair.requiredString("key")
+      let value = pair.headerValue("value") ?? ""
       guard NameForm.isFieldName(name) else {
         pair.error("key", "'\(name.prefix(60))' is no header name")
         return nil

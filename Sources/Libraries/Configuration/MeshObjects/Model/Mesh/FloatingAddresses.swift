@@ -9,10 +9,13 @@ public struct FloatingAddresses: Hashable, Sendable {
     /// The worker nodes that may hold its addresses. All control nodes may.
     public let workerNodes: [String]
 
-    public init(_ block: AddressBlock, workerNodes: [String]) { (self.block, self.workerNodes) = (block, workerNodes) }
+    public init(_ block: AddressBlock, workerNodes: [String]) {
+      self.block = block
+      self.workerNodes = workerNodes
+    }
   }
 
-  public static let key: ObjectKey = ObjectKey(kind: .configMap, namespace: "istio-system", name: "floating-addresses")
+  public static let key: ObjectKey = .init(kind: .configMap, namespace: "istio-system", name: "floating-addresses")
   public static let dataKey: String = "ranges"
   /// Each node compares its addresses with all of them several times a second.
   private static let rangesMax: Int = 1_024
@@ -45,7 +48,8 @@ public struct FloatingAddresses: Hashable, Sendable {
 
   static func check(_ map: ConfigMap, meta: ObjectMeta, into report: inout Report) {
     guard meta.name == key.name, meta.namespace == key.namespace else { return }
-    let (path, lines) = (FieldPath.root.field("data") / dataKey, lines(of: map))
+    let path = FieldPath.root.field("data") / dataKey
+    let lines = lines(of: map)
     if map.data[dataKey] == nil { report.errorUnlessStored(path, "it is missing", hint: "list the ranges there, one a line") }
     if lines.count > rangesMax {
       report.errorUnlessStored(path, "more than \(rangesMax) ranges", hint: "join them into blocks")

@@ -169,7 +169,8 @@ extension MeshConfiguration: FieldDecodable {
   private struct CertificateData: FieldDecodable {
     let authority: TrustedAuthority?
     init(_ fields: inout Fields) {
-      let (pem, url) = (fields.text("pem"), fields.text("spiffeBundleUrl"))
+      let pem = fields.text("pem")
+      let url = fields.text("spiffeBundleUrl")
       let domains = fields.strings("trustDomains")
       let source = pem.map { TrustedAuthority.Source.pem($0) } ?? url.flatMap { Self.bundle(at: $0, &fields) }
       authority = source.map { TrustedAuthority(source: $0, trustDomains: domains) }

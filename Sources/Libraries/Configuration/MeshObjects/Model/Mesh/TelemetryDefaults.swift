@@ -37,7 +37,9 @@ public struct TelemetryDefaults: Hashable, Sendable {
   init(_ written: [ExtensionProvider], _ defaults: DefaultProviders, lines: AccessLogFormat) {
     providers["envoy"] = .log(RequestLog(.file("/dev/stdout"), format: lines))
     for provider in written { providers[provider.name.lowercased()] = provider.telemetry }
-    (tracing, metrics, accessLogging) = (defaults.tracing, defaults.metrics, defaults.accessLogging)
+    tracing = defaults.tracing
+    metrics = defaults.metrics
+    accessLogging = defaults.accessLogging
   }
 
   /// Istio makes `proxyMetadata` the environment of every sidecar.

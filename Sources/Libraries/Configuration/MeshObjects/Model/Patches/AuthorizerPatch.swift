@@ -22,11 +22,14 @@ extension Fields {
     let overHTTP = message("http_service") { $0.httpAuthorizer(telling: told, &isExact) }
     let overGRPC = grpcService("grpc_service").map { cluster, service, timeout in
       var authorizer = ExternalAuthorizer(service: service ?? CalledService(host: cluster, port: 0), form: .grpc)
-      (authorizer.timeout, authorizer.told) = (timeout ?? Self.timeout, told)
+      authorizer.timeout = timeout ?? Self.timeout
+      authorizer.told = told
       return InsertedAuthorizer(authorizer, cluster: cluster)
     }
-    let (failsOpen, status) = (envoyBool("failure_mode_allow"), httpStatus("status_on_error"))
-    let (body, routesAgain) = (checkedBody(), envoyBool("clear_route_cache"))
+    let failsOpen = envoyBool("failure_mode_allow")
+    let status = httpStatus("status_on_error")
+    let body = checkedBody()
+    let routesAgain = envoyBool("clear_route_cache")
     guard var inserted = overHTTP ?? overGRPC, isExact else { return nil }
     let host = inserted.authorizer.service.host
     if CalledService(cluster: inserted.cluster) == nil, inserted.cluster.contains(":"),
@@ -65,7 +68,8 @@ extension Fields {
       form.toClient = response.headerNames("allowed_client_headers_on_success", &isExact)
     }
     return message("server_uri") { server in
-      let (uri, cluster) = (server.string("uri") ?? "", server.requiredString("cluster"))
+      let uri = server.string("uri") ?? ""
+      let cluster = server.requiredString("cluster")
       if case let prefix = server.spelling("path_prefix"), server.has(prefix) {
         server.report.warning(
           server.path / prefix, "Envoy has no such field here, and Istio drops it", hint: "write it beside server_uri")
@@ -91,10 +95,8 @@ extension Fields {
 
   private mutating func checkedBody() -> ExternalAuthorizer.Body? {
     message("with_request_body") { body in
-      let (bytes, allowsPart) = (
-        body.envoyInt("max_request_bytes", from: 1, loweredTo: ConfigLimits.heldBodyBytesMax),
-        body.envoyBool("allow_partial_message")
-      )
+      let bytes = body.envoyInt("max_request_bytes", from: 1, loweredTo: ConfigLimits.heldBodyBytesMax)
+      let allowsPart = body.envoyBool("allow_partial_message")
       let isPacked = body.envoyBool("pack_as_bytes")
       return bytes.map {
         ExternalAuthorizer.Body(bytesMax: $0, allowsPart: allowsPart ?? false, isPackedAsBytes: isPacked ?? false)

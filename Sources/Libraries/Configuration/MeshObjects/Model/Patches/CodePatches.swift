@@ -49,7 +49,8 @@ extension Fields {
   }
 
   fileprivate mutating func routeScript() -> (any PatchSettings)? {
-    let (name, own) = (string("name"), message("source_code") { $0.script() })
+    let name = string("name")
+    let own = message("source_code") { $0.script() }
     if envoyBool("disabled") == true { return DisabledFilter() }
     let context = Self.structure(tree("filter_context")).map(ScriptMetadata.Context.init)
     var effects = PatchEffects()
@@ -121,7 +122,8 @@ extension Fields {
     // Each plug-in has a VM of its own, which compiles the module itself.
     ignore(
       "runtime", "vm_id", "vmId", "allow_precompiled", "allowPrecompiled", "nack_on_code_cache_miss", "nackOnCodeCacheMiss")
-    let (code, variables) = (tree("code"), tree("environment_variables"))
+    let code = tree("code")
+    let variables = tree("environment_variables")
     let file = code["local"]["filename"].text
     let source: ModuleSource
     if let url = code["remote"][snake: "http_uri"]["uri"].text, ["http", "https", "oci"].contains(WrittenURL(url)?.scheme) {
@@ -165,7 +167,8 @@ private struct ProcessorSettings {
       fields.report.notEnforced(fields.path, "ext_proc needs envoy_grpc, no observability_mode, and body modes among \(known)")
       return
     }
-    (processor.request, processor.response) = (request, response)
+    processor.request = request
+    processor.response = response
     filter = ExtensionFilter(.processor(processor), failStrategy: failsOpen ? .open : .close)
   }
 

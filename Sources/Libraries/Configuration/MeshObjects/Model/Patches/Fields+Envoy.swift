@@ -92,7 +92,8 @@ private struct WrittenMessage: FieldDecodable {
   let path: FieldPath
 
   init(_ fields: inout Fields) {
-    (entries, path) = (fields.entries, fields.path)
+    entries = fields.entries
+    path = fields.path
     fields.ignoreOthers()
   }
 }

@@ -25,7 +25,8 @@ extension Fields {
     var effects = PatchEffects()
     let match = message("match") { $0.routeMatch() }
     let response = message("direct_response") { response -> InsertedRoute.Action? in
-      let (status, body) = (response.envoyInt("status", in: 200...599), response.inlineData("body"))
+      let status = response.envoyInt("status", in: 200...599)
+      let body = response.inlineData("body")
       return status.map { .respond(status: UInt16($0), body: body ?? []) }
     }
     let redirect = message("redirect") { $0.redirect() }
@@ -94,7 +95,8 @@ extension Fields {
   }
 
   private mutating func forward() -> InsertedRoute.Action? {
-    let (prefix, authority) = (urlPart("prefix_rewrite"), urlPart("host_rewrite_literal"))
+    let prefix = urlPart("prefix_rewrite")
+    let authority = urlPart("host_rewrite_literal")
     guard let cluster = string("cluster"), CalledService(cluster: cluster) != nil else { return nil }
     return .forward(cluster: cluster, prefix: prefix, authority: authority)
   }

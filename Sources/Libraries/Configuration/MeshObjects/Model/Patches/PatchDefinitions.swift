@@ -12,7 +12,9 @@ package struct PatchDefinitions {
 
     /// - Parameter scope: all traffic, where no workload is known.
     package init(_ patch: EnvoyFilter.Patch, of namespace: String, in scope: PatchScope = PatchScope()) {
-      (self.patch, self.namespace, self.scope) = (patch, namespace, scope)
+      self.patch = patch
+      self.namespace = namespace
+      self.scope = scope
     }
   }
 
@@ -22,7 +24,8 @@ package struct PatchDefinitions {
 
   /// - Parameter gateways: all that the workload serves; nil unless it is a gateway.
   package init(_ patches: [Placed], rootNamespace: String, gateways: Set<String>? = nil) {
-    (self.rootNamespace, self.gateways) = (rootNamespace, gateways)
+    self.rootNamespace = rootNamespace
+    self.gateways = gateways
     for placed in patches {
       let patch = placed.patch
       if patch.applyTo == .extensionConfig && patch.addsFilter || patch.effects[AddedCluster.self] != nil {

@@ -34,7 +34,10 @@ struct PatchTranslation: Sendable {
   let subject: Subject
   let rows: [Row]
 
-  init(_ subject: Subject, rows: Row...) { (self.subject, self.rows) = (subject, rows) }
+  init(_ subject: Subject, rows: Row...) {
+    self.subject = subject
+    self.rows = rows
+  }
 
   /// The table of docs/tasks/envoy-filters.md.
   static var table: String {
@@ -84,7 +87,8 @@ struct PatchTranslation: Sendable {
   }
 
   private static func override(named name: String, _ entries: inout Fields) -> FilterOverride? {
-    let (filter, written) = (EnvoyFilterName.current(name), entries.tree(name))
+    let filter = EnvoyFilterName.current(name)
+    let written = entries.tree(name)
     guard EnvoyFilterName.type(of: written)?.hasSuffix(".route.v3.FilterConfig") == true else {
       return override(of: filter, at: name, &entries)
     }

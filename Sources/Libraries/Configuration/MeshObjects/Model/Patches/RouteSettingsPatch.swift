@@ -5,7 +5,8 @@ extension PatchTranslation {
     .value(of: [.httpRoute, .virtualHost, .routeConfiguration]) { patch, value in
       guard patch.setsUpRoutes else { return nil }
       var headers = HeaderChanges()
-      (headers.request, headers.response) = (value.routeMutations("request"), value.routeMutations("response"))
+      headers.request = value.routeMutations("request")
+      headers.response = value.routeMutations("response")
       if patch.applyTo == .routeConfiguration {
         headers.mostSpecificWins = value.envoyBool("most_specific_header_mutations_wins") ?? false
       }
@@ -91,7 +92,8 @@ extension Fields {
     var patch = RetryPatch()
     if let words = envoyString("retry_on") {
       let parsed = RetryWords.parse(words)
-      (patch.conditions, patch.statusCodes) = (parsed.conditions, parsed.statusCodes)
+      patch.conditions = parsed.conditions
+      patch.statusCodes = parsed.statusCodes
       if let word = parsed.unknown.first {
         report.notEnforced(path / spelling("retry_on"), "'\(word.prefix(60))' is no condition")
       }

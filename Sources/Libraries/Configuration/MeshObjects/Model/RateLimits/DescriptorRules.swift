@@ -121,7 +121,8 @@ private enum DescriptorRules {
 extension Fields {
   /// Nil for the metadata of routes.
   fileprivate mutating func metadataAction() -> RateLimitAction? {
-    let (key, place) = (requiredString(spelling("descriptor_key")), tree("metadata_key"))
+    let key = requiredString(spelling("descriptor_key"))
+    let place = tree("metadata_key")
     let path = [place["key"].text].compactMap(\.self) + place["path"].items.compactMap { $0["key"].text }
     let fallback = envoyString("default_value").flatMap { $0.isEmpty ? nil : Array($0.utf8) }
     let skipIfAbsent = envoyBool("skip_if_absent") ?? false
@@ -130,7 +131,8 @@ extension Fields {
   }
 
   fileprivate mutating func queryAction() -> RateLimitAction {
-    let (name, key) = (requiredString(spelling("query_parameter_name")), requiredString(spelling("descriptor_key")))
+    let name = requiredString(spelling("query_parameter_name"))
+    let key = requiredString(spelling("descriptor_key"))
     return .queryParameter(name: Array(name.utf8), key: Array(key.utf8), skipIfAbsent: envoyBool("skip_if_absent") ?? false)
   }
 

@@ -67,7 +67,8 @@ extension Fields {
 
   private mutating func tokenBucket() -> LocalRateLimit.Bucket? {
     message("token_bucket") { bucket in
-      let (most, perFill) = (bucket.envoyInt("max_tokens"), bucket.envoyInt("tokens_per_fill", in: 1...Int(UInt32.max)))
+      let most = bucket.envoyInt("max_tokens")
+      let perFill = bucket.envoyInt("tokens_per_fill", in: 1...Int(UInt32.max))
       for name in ["max_tokens", "fill_interval"] where !bucket.tree(name).exists {
         bucket.error(
           name, "required", hint: "a bucket is written like {max_tokens: 10, tokens_per_fill: 10, fill_interval: 1s}")

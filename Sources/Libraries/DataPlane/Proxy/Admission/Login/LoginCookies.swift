@@ -18,7 +18,9 @@ final class LoginCookies {
   private let name: String
 
   init(policy: String, _ oidc: OpenIDLogin, key: [UInt8]) {
-    (self.key, self.oidc, cipher) = (key, oidc, AEAD(key: key))
+    self.key = key
+    self.oidc = oidc
+    cipher = AEAD(key: key)
     name = Self.name(of: policy)
   }
 
@@ -30,7 +32,7 @@ final class LoginCookies {
   // MARK: Values
 
   private func binding(_ purpose: Purpose, _ host: String) -> [UInt8] {
-    var writer: ByteWriter = ByteWriter()
+    var writer = ByteWriter()
     writer.uint8(purpose.rawValue)
     for text in [oidc.issuer, oidc.clientID, oidc.cookieDomain ?? host] { writer.string(text) }
     return writer.bytes
@@ -66,7 +68,7 @@ final class LoginCookies {
   /// The sealed session. Its first part begins with the number of parts, so that a leftover of a longer one does no harm.
   func sessionValue(in cookies: RequestCookies) -> [UInt8]? {
     guard let first = cookies["\(name)-0"], let digit = first.first else { return nil }
-    let count: Int = Int(digit) - 0x30
+    let count = Int(digit) - 0x30
     guard (1...LoginLimits.cookiePartsMax).contains(count) else { return nil }
     return (1..<count).reduce(into: Array(first.dropFirst())) { $0 += cookies["\(name)-\($1)"] ?? [] }
   }
@@ -82,7 +84,7 @@ final class LoginCookies {
     guard count <= LoginLimits.cookiePartsMax, content.count <= LoginLimits.sessionBytesMax else { return nil }
     let text: [UInt8] = Array("\(count)".utf8) + value
     let parts: [String] = (0..<count).map { part in
-      let piece: String = String(decoding: text.dropFirst(part * size).prefix(size), as: UTF8.self)
+      let piece = String(decoding: text.dropFirst(part * size).prefix(size), as: UTF8.self)
       return header("\(name)-\(part)", piece, path: "/", seconds: session.ends - min(now, session.ends), oidc.sameSite)
     }
     return parts + clearing(from: count, of: sent)
@@ -150,7 +152,7 @@ final class LoginCookies {
     }
     if value.count > size * idTokenNames.count { value = [] }
     return idTokenNames.enumerated().map { part, name in
-      let piece: String = String(decoding: value.dropFirst(part * size).prefix(size), as: UTF8.self)
+      let piece = String(decoding: value.dropFirst(part * size).prefix(size), as: UTF8.self)
       return header(name, piece, path: oidc.logoutPath, seconds: piece.isEmpty ? 0 : oidc.refreshSeconds, oidc.sameSite)
     }
   }

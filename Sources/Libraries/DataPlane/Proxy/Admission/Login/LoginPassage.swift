@@ -8,7 +8,7 @@ final class LoginPassage {
   /// The policy whose login the request has passed.
   var policy: String?
   /// Those of logins, which the request's head no longer has.
-  var cookies: RequestCookies = RequestCookies()
+  var cookies: RequestCookies = .init()
   /// Those that the client has sent, and that no login has removed or replaced yet.
   var reservedHeaders: [GatewayLogins.ReservedHeader] = []
   var isCallback: Bool = false
@@ -34,7 +34,7 @@ struct LoginWait {
   let question: LoginQuestion
   /// Runs on the request's worker, unless the request has ended.
   let verdict: (LoginAnswer) -> AuthorizerVerdict
-  let client: LoginClient = LoginClient()
+  let client: LoginClient = .init()
 
   var bodyTerms: ExternalAuthorizer.Body? {
     guard case .dashboard(let request) = question, request.method == "POST" else { return nil }
@@ -67,7 +67,7 @@ struct LoginReplies {
     cookies: [String] = []
   ) -> Admission.Refusal {
     caches.count(event, of: login)
-    var refusal: Admission.Refusal = Admission.Refusal(
+    var refusal = Admission.Refusal(
       answer: LocalReply(
         status: status, body: text.isEmpty ? "" : text + "\n", flags: [], details: "\(details)[\(login.policy)]"))
     let all: [(String, String)] = headers + cookies.map { ("set-cookie", $0) } + [("cache-control", "no-store")]

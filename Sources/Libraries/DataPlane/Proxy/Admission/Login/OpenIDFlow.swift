@@ -24,7 +24,10 @@ struct OpenIDFlow {
   /// Nil while the node lacks the key of the cookies.
   init?(_ login: Login, for head: RequestHead, with cookies: RequestCookies, _ caches: WorkerLogins) {
     guard let oidc = login.oidc, let sealer = caches.cookies(of: login, oidc) else { return nil }
-    (self.login, self.oidc, self.sealer, self.caches) = (login, oidc, sealer, caches)
+    self.login = login
+    self.oidc = oidc
+    self.sealer = sealer
+    self.caches = caches
     sent = cookies
     host = head.headers.text(head.host).lowercased()
     // The gateway has set this header, unless it trusts a proxy in front of it.
@@ -66,7 +69,7 @@ struct OpenIDFlow {
     if passage.refreshFailure != nil { return begin(head, clearing: []) }
     let mayBeRedirected: Bool = head.mayBeRedirected(by: oidc)
     return ask(.refresh(opened.session)) { answer in
-      var changes: CheckResponse.Changes = CheckResponse.Changes()
+      var changes = CheckResponse.Changes()
       if case .failed(let failure) = answer, failure.leadsToNewLogin(mayBeRedirected: mayBeRedirected) {
         passage.refreshFailure = failure
         return .goesOn(changes)
@@ -109,7 +112,7 @@ struct OpenIDFlow {
     let verifier: String = Base64.encode(secureRandom(count: 32), .url)
     let query: String = head.query.map { "?" + head.headers.text($0) } ?? ""
     let target: String = head.headers.text(head.path) + query
-    let attempt: LoginAttempt = LoginAttempt(
+    let attempt = LoginAttempt(
       challenge: LoginCookies.challenge(of: verifier), ends: now + oidc.attemptSeconds, origin: origin,
       target: target)
     return ask(.provider) { answer in
@@ -147,7 +150,8 @@ struct OpenIDFlow {
 
   /// A failure never redirects to the provider, which would send the browser straight back.
   func finish(_ head: RequestHead) -> StepResult {
-    let (found, isNavigation): (LoginAttempt?, Bool) = (attempt(of: head), head.isNavigation)
+    let found: LoginAttempt? = attempt(of: head)
+    let isNavigation = head.isNavigation
     func denial(_ text: String, cookies: [String] = []) -> Admission.Refusal {
       guard isNavigation else { return replies.denial(text, cookies: cookies) }
       let page: String = LoginPage.html(title: "You are not logged in", "Reason: \(text).", linkingTo: found?.target ?? "/")

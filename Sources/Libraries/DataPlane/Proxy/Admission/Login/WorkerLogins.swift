@@ -18,7 +18,8 @@ final class WorkerLogins {
 
     init?(_ session: LoginSession) {
       guard let content = session.claims else { return nil }
-      (self.session, claims) = (session, VerifiedClaims(content))
+      self.session = session
+      claims = VerifiedClaims(content)
     }
   }
 
@@ -31,7 +32,7 @@ final class WorkerLogins {
   private var clients: [String: [[UInt8]: String]] = [:]
   private var sessions: [[UInt8]: OpenedSession] = [:]
   private var sessionBytes: Int = 0
-  var passwords: RightPasswords = RightPasswords()
+  var passwords: RightPasswords = .init()
   private var counts: [String: [Event: UInt64]] = [:]
 
   init(_ desk: SharedLoginState) {
@@ -48,7 +49,11 @@ final class WorkerLogins {
   /// Before the caches are asked about a request of that state.
   func adopt(_ state: ServingState) {
     guard state.policyNumber != policyNumber else { return }
-    (policyNumber, cookies, clients, sessions, sessionBytes) = (state.policyNumber, [:], [:], [:], 0)
+    policyNumber = state.policyNumber
+    cookies = [:]
+    clients = [:]
+    sessions = [:]
+    sessionBytes = 0
   }
 
   /// Nil while the node lacks the key.
@@ -67,7 +72,10 @@ final class WorkerLogins {
     let name: [UInt8] = SHA256.hash(sealer.key + Array("\(host) ".utf8) + value)
     var found: OpenedSession? = sessions[name]
     if found == nil, let bytes = sealer.open(value, as: .session, host: host) {
-      if sessionBytes > LoginLimits.openedBytesMax { (sessions, sessionBytes) = ([:], 0) }
+      if sessionBytes > LoginLimits.openedBytesMax {
+        sessions = [:]
+        sessionBytes = 0
+      }
       found = LoginSession(bytes: bytes).flatMap { OpenedSession($0) }
       sessions[name] = found
       sessionBytes += bytes.count

@@ -63,7 +63,10 @@ struct Generations<Value> {
   }
 
   mutating func insert(_ value: Value, for key: [UInt8]) {
-    if recent.count >= ProxyLimits.rateLimitBudgets / 2 { (older, recent) = (recent, [:]) }
+    if recent.count >= ProxyLimits.rateLimitBudgets / 2 {
+      older = recent
+      recent = [:]
+    }
     recent[key] = value
   }
 }

@@ -12,7 +12,9 @@ final class RateLimitWait: TimerHandler {
 
   /// - Parameter then: hears in a later turn of the loop; nil when nobody could say in time.
   init(_ question: RateLimitQuestion, _ worker: Worker, then: @escaping (RateLimitResponse?) -> Void) {
-    (self.worker, self.question, self.then) = (worker, question, then)
+    self.worker = worker
+    self.question = question
+    self.then = then
     timer = worker.loop.schedule(after: max(question.filter.timeout, RateLimitLimits.waitingTime), self)
     worker.loop.schedule(after: .zero) { [self] in goOn() }
   }
@@ -68,7 +70,10 @@ final class RateLimiter {
   fileprivate var waiting: [ObjectIdentifier: [RateLimitWait]] = [:]
   private(set) var counts = RateLimitCounts()
 
-  init(of worker: Worker, _ budgets: RateLimitBudgets) { (self.worker, self.budgets) = (worker, budgets) }
+  init(of worker: Worker, _ budgets: RateLimitBudgets) {
+    self.worker = worker
+    self.budgets = budgets
+  }
 
   fileprivate enum Taking {
     case decided(RateLimitResponse?)
@@ -124,7 +129,8 @@ final class RateLimiter {
   /// - Parameter isLate: the request has waited for as long as it may.
   fileprivate func take(by question: RateLimitQuestion, isLate: Bool = false) -> Taking {
     guard let limits = question.limits else { return .decided(nil) }
-    let (now, filter) = (worker.loop.now, question.filter)
+    let now = worker.loop.now
+    let filter = question.filter
     var response = RateLimitResponse()
     var taken: [RateLimitAllowance] = []
     for match in limits {

@@ -15,8 +15,9 @@ enum LoginFieldsStep {
       exchange.head.headers.containsSpelling(of: $0.name)
     }
     if cookies == nil, sent.isEmpty { return .passed }
-    let passage: LoginPassage = LoginPassage()
-    (passage.cookies, passage.reservedHeaders) = (cookies ?? RequestCookies(), sent)
+    let passage = LoginPassage()
+    passage.cookies = cookies ?? RequestCookies()
+    passage.reservedHeaders = sent
     pipeline.findings.login = passage
     // Otherwise a route that matches the header `cookie` could guess a cookie piece by piece.
     return cookies == nil ? .passed : StepResult(GatewayRouting.routeAgain(exchange, pipeline))

@@ -18,7 +18,10 @@ struct LoginStep {
     guard case .gateway(let gateway) = pipeline.point.kind, let exchange = request.routedRequest,
       let logins = exchange.snapshot.gateways[gateway].access.logins
     else { return nil }
-    (self.exchange, self.pipeline, self.logins, self.gateway) = (exchange, pipeline, logins, gateway)
+    self.exchange = exchange
+    self.pipeline = pipeline
+    self.logins = logins
+    self.gateway = gateway
     passage = pipeline.findings.login ?? LoginPassage()
     pipeline.findings.login = passage
     caches = exchange.worker.loginCaches
@@ -73,7 +76,7 @@ struct LoginStep {
     if selection.isAmbiguous { return .refused(.ambiguousPath) }
     let login: Login = logins[index]
     guard login.policy == passage.policy else {
-      let replies: LoginReplies = LoginReplies(login: login, caches: caches)
+      let replies = LoginReplies(login: login, caches: caches)
       return .refused(
         replies.reply(.refused, 403, "the request was routed again, to a route with another login", "login_denied"))
     }
@@ -83,7 +86,7 @@ struct LoginStep {
   // MARK: Methods
 
   private func enforce(_ login: Login, isGuest: Bool, isAmbiguous: Bool) -> StepResult {
-    let replies: LoginReplies = LoginReplies(login: login, caches: caches)
+    let replies = LoginReplies(login: login, caches: caches)
     guard login.problem == nil else { return .refused(replies.unusable) }
     var headers: [(name: String?, value: String)] = []
     var subject: String?
@@ -112,7 +115,8 @@ struct LoginStep {
       var admitted: WorkerLogins.OpenedSession?
       let result: StepResult = flow.admit(exchange.head, passage, &admitted)
       guard let admitted else { return result }
-      (claims, session) = (admitted.claims, admitted.claims)
+      claims = admitted.claims
+      session = admitted.claims
       if oidc.forwardsAccessToken { headers.append(("authorization", "Bearer \(admitted.session.accessToken)")) }
       headers.append((oidc.idTokenHeader, (oidc.idTokenHeader == "authorization" ? "Bearer " : "") + admitted.session.idToken))
     }
@@ -127,7 +131,8 @@ struct LoginStep {
     }
     // The claims of a token that the gateway has verified say more than the name of a user or client.
     if !isGuest, login.oidc != nil || pipeline.findings.claims == nil { pipeline.findings.claims = claims }
-    (passage.policy, passage.issuer) = (login.policy, login.oidc?.issuer)
+    passage.policy = login.policy
+    passage.issuer = login.oidc?.issuer
     caches.count(.admitted, of: login)
     return .passed
   }
@@ -159,7 +164,7 @@ struct LoginStep {
     }
     let now: Instant = exchange.worker.loop.now
     if isKnown, caches.passwords.contains(password, for: hash, at: now) { return nil }
-    let wait: LoginWait = LoginWait(login: replies.login, question: .password(password, hash: hash)) {
+    let wait = LoginWait(login: replies.login, question: .password(password, hash: hash)) {
       [passage, caches] answer in
       switch answer {
       case .done where isKnown:
@@ -203,11 +208,11 @@ struct LoginStep {
     let headers: [HTTPField] = ["origin", "sec-fetch-site", "if-none-match", "content-type"].compactMap { name in
       HeaderName(name).flatMap { head.headers.value($0) }.map { HTTPField(name, head.headers.text($0)) }
     }
-    let request: HTTPRequest = HTTPRequest(
+    let request = HTTPRequest(
       head.headers.text(head.methodName), head.headers.text(head.path), query: head.query.map { head.headers.text($0) },
       authority: head.headers.text(head.authority), headers: headers)
-    let replies: LoginReplies = LoginReplies(login: login, caches: caches)
-    let wait: LoginWait = LoginWait(login: login, question: .dashboard(request)) { answer in
+    let replies = LoginReplies(login: login, caches: caches)
+    let wait = LoginWait(login: login, question: .dashboard(request)) { answer in
       guard case .page(let page) = answer else { return .refused(replies.refusal(for: answer)) }
       return .refused(Admission.Refusal(page: page))
     }
@@ -223,7 +228,7 @@ struct LoginStep {
       let head = stream.requestAtGateway
     else { return nil }
     let findings: AdmissionPipeline.Findings? = stream.pipeline?.gateway
-    let selection: LoginSelection = LoginSelection(
+    let selection = LoginSelection(
       logins, routing: head, at: new.snapshot.gateways[gateway], isHTTPS: caller.isTLS, findings?.claims)
     guard let index = selection.required else { return nil }
     let login: Login = logins[index]

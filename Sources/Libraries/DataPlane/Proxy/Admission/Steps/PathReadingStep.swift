@@ -19,7 +19,7 @@ enum PathReadingStep {
   static func otherRoutes(of exchange: Exchange) -> OtherRoutes? {
     guard let own = exchange.routing.plan.route, let table = exchange.routeTable else { return nil }
     let isHTTPS: Bool = exchange.isGateway ? exchange.caller.isTLS : exchange.routeContext.isHTTPS
-    let others: OtherRoutes = OtherRoutes(
+    let others = OtherRoutes(
       of: exchange.head, on: own, in: table, isHTTPS: isHTTPS, exchange.pipeline?.gateway.claims)
     return others.references.isEmpty ? nil : others
   }

@@ -37,7 +37,8 @@ enum RateLimitStep {
 
   /// Nil for a request that the proxy answers itself: it has no descriptors.
   private static func call(of request: some RequestSubject, _ pipeline: AdmissionPipeline) -> RateLimitCall? {
-    let (point, snapshot) = (pipeline.point, pipeline.point.state.snapshot)
+    let point = pipeline.point
+    let snapshot = pipeline.point.state.snapshot
     guard let local = point.localWorkload(calledBy: request.sourceLocal), let port = pipeline.filters?.patches?.route.site.port
     else { return nil }
     var context = RequestContext(port: port)

@@ -32,7 +32,9 @@ final class ServedRoute: Sendable {
     }
     var steps = AdmissionSteps(.otherFilters)
     for filter in route.filters { steps.insert(AdmissionStep(filter.phase)) }
-    (self.route, self.filters, self.steps) = (route, filters, steps)
+    self.route = route
+    self.filters = filters
+    self.steps = steps
     mayRunCode = route.filters.contains { !$0.effects.code.isEmpty || route.code(of: $0) != nil }
     responseHeaders = route.headers.response + enabled.reversed().flatMap { route.mutations(of: $0).response }
     builtins = RouteFilters(on: route)
@@ -93,7 +95,8 @@ struct ServedRoutes {
         return place
       }
     }
-    let (port, table) = (exchange.routeContext.port, exchange.caller.port.isOwn ? exchange.ownListener?.table : nil)
+    let port = exchange.routeContext.port
+    let table = exchange.caller.port.isOwn ? exchange.ownListener?.table : nil
     return route(.outbound(local: local, table: table, port: port, reference), of: local, in: state) {
       let fallback = exchange.routeTable?.fallback == .blackHole ? "block_all" : "allow_any"
       let names = reference.flatMap { exchange.routeTable?.names(of: $0) }
@@ -106,7 +109,8 @@ struct ServedRoutes {
   ) -> ServedRoute? {
     guard let table = state.filters else { return nil }
     if state.generation != generation || known.count >= FilterLimits.patchedRoutes {
-      (generation, known) = (state.generation, [:])
+      generation = state.generation
+      known = [:]
     }
     if let route = known[key] { return route }
     let route = ServedRoute(of: local, at: place(), table, state.snapshot)

@@ -69,7 +69,8 @@ final class AuditTrail {
 
   private func tellLeftOut() {
     isBehind = false
-    let (denied, audited) = (denied.takeLeftOut(), asked.takeLeftOut())
+    let denied = denied.takeLeftOut()
+    let audited = asked.takeLeftOut()
     var line = AuditLine(
       "left-out", on: worker.state.snapshot.settings.localNode.string, atMilliseconds: wallClockMilliseconds())
     if denied > 0 { line.add("denied", denied) }

@@ -75,7 +75,9 @@ final class Exports {
 
   /// Before another state is served: what nobody is told any more by that one is sent in time.
   func prepare(for new: ServingState) {
-    (byTracer, latestRecorder, logs) = ([:], nil, [:])
+    byTracer = [:]
+    latestRecorder = nil
+    logs = [:]
     for (key, export) in all {
       export.leaveEndpoint(unlessServedBy: new)
       guard !new.tells(key) else {

@@ -102,7 +102,8 @@ final class AccessLogs {
     case .file(let format, let sink):
       guard scopedLines?.logs === logs else {
         // The call began under other settings than the worker has now.
-        var (writer, line) = (AccessLogWriter(format), [UInt8]())
+        var writer = AccessLogWriter(format)
+        var line = [UInt8]()
         writer.append(record, texts, to: &line)
         return sink(line)
       }

@@ -14,7 +14,10 @@ struct ExchangeAttributes: CallAttributes {
     values = ExchangeValues(exchange: exchange, response: notes?.response, trailers: notes?.trailers, isLogged: true)
   }
 
-  init(_ values: ExchangeValues) { (exchange, self.values) = (values.exchange, values) }
+  init(_ values: ExchangeValues) {
+    exchange = values.exchange
+    self.values = values
+  }
 
   func append(_ command: CommandOperator, to out: inout [UInt8]) { values.append(command, to: &out) }
 
@@ -81,7 +84,8 @@ struct CallerAttributes: CallAttributes {
   }
 
   func value(of fact: CallFact) -> AttributeValue {
-    let (snapshot, target) = (worker.state.snapshot, caller.ownTarget(in: worker.state))
+    let snapshot = worker.state.snapshot
+    let target = caller.ownTarget(in: worker.state)
     func workload(_ local: Int?) -> WorkloadIndex? {
       local.flatMap { snapshot.localWorkloads.indices.contains($0) ? snapshot.localWorkloads[$0].workload : nil }
     }

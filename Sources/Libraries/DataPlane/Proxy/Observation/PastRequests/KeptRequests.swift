@@ -83,7 +83,8 @@ struct KeptRequests {
     if index == nil, taps.count < PastRequestLimits.tapsMax {
       index = taps.count
       taps.append(Tap(question: question, until: now))
-      (isTapped, nextOrdinary) = (true, .zero)
+      isTapped = true
+      nextOrdinary = .zero
     }
     guard let index else { return TapReport() }
     taps[index].until = now + PastRequestLimits.tapLasts

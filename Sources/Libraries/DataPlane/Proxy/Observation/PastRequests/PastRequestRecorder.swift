@@ -102,14 +102,16 @@ struct PastRequestRecorder {
       source: sourceName, revision: snapshot.revision)
     let told = headers.value(.traceparent).flatMap { TraceContext(traceparent: headers.bytes.span.extracting($0)) }
     request.trace = (exchange.tracing.traceID ?? told?.traceID)?.text
-    (request.workload, request.service) = (workloadName, serviceName)
+    request.workload = workloadName
+    request.service = serviceName
     request.method = text(exchange.head.methodName)
     request.path = text(pathAsSent)
     request.host = text(exchange.head.authority)
-    (request.status, request.grpcStatus) = (exchange.info.status, exchange.grpc?.status)
-    (request.flags, request.details, request.transportFailure) = (
-      exchange.info.flags.text, exchange.info.details, exchange.info.transportFailure
-    )
+    request.status = exchange.info.status
+    request.grpcStatus = exchange.grpc?.status
+    request.flags = exchange.info.flags.text
+    request.details = exchange.info.details
+    request.transportFailure = exchange.info.transportFailure
     request.tlsFault = exchange.info.tlsFault
     if exchange.info.isNodeLost { request.isNodeLost = true }
     request.requestBytes = UInt64(exchange.head.receivedBytes) + exchange.info.requestBodyBytes
@@ -240,7 +242,8 @@ struct ConnectionTap {
         ?? forwarding.snapshot.name(ofWorkload: forwarding.routeInput.source),
       workload: forwarding.snapshot.name(ofWorkload: workload)
     )
-    let (method, path) = (Array("TCP".utf8), [UInt8]())
+    let method = Array("TCP".utf8)
+    let path = [UInt8]()
     forwarding.worker.kept.pass(at: forwarding.now, workers: forwarding.worker.workerCount) { filter in
       filter.admits(method: method.span, path: path.span, status: 0, isFailed: isFailed)
         && filter.admits(caller: names.source, service: service, workload: names.workload)
@@ -251,12 +254,15 @@ struct ConnectionTap {
         protocol: "tcp",
         began: wallClockMicroseconds() &- took / 1000, duration: took / 1000, source: names.source,
         revision: forwarding.snapshot.revision)
-      (connection.workload, connection.service, connection.method) = (names.workload, service, "TCP")
+      connection.workload = names.workload
+      connection.service = service
+      connection.method = "TCP"
       connection.host =
         String(decoding: forwarding.routeInput.request.host, as: UTF8.self) + ":\(forwarding.routeInput.request.port)"
       connection.flags = forwarding.flags.text
       connection.details = isEnd ? forwarding.termination.isEmpty ? "closed" : forwarding.termination : "opened"
-      (connection.requestBytes, connection.responseBytes) = (forwarding.bytesFromClient, forwarding.bytesFromServer)
+      connection.requestBytes = forwarding.bytesFromClient
+      connection.responseBytes = forwarding.bytesFromServer
       return connection
     }
   }
@@ -281,16 +287,21 @@ final class MirrorTap {
       protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockMicroseconds(), duration: 0,
       source: snapshot.name(ofWorkload: exchange.peers.source), revision: snapshot.revision)
     request.service = snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
-    (request.method, request.path, request.host) = (text(head.methodName), text(head.path), text(head.authority))
-    (request.details, request.requestBytes) = ("mirror", UInt64(head.receivedBytes + bodyBytes))
+    request.method = text(head.methodName)
+    request.path = text(head.path)
+    request.host = text(head.authority)
+    request.details = "mirror"
+    request.requestBytes = UInt64(head.receivedBytes + bodyBytes)
   }
 
   func tell(_ error: ProxyError?, on worker: Worker) {
     let failure = error.map { LocalReply($0) }
     var told = request
-    (told.status, told.flags) = (failure?.status ?? status, failure?.flags.text ?? "-")
+    told.status = failure?.status ?? status
+    told.flags = failure?.flags.text ?? "-"
     told.duration = (worker.loop.now.nanoseconds &- began.nanoseconds) / 1000
-    let (method, path) = (Array(told.method.utf8), Array(told.path.utf8))
+    let method = Array(told.method.utf8)
+    let path = Array(told.path.utf8)
     worker.kept.pass(at: worker.loop.now, workers: worker.workerCount) { filter in
       filter.admits(method: method.span, path: path.span, status: told.status, isFailed: told.hasFailed)
         && filter.admits(caller: told.source, service: told.service, workload: "")

@@ -24,7 +24,8 @@ final class SpanRecorder {
     if known.count >= ProxyLimits.spanLabels { known = [:] }
     let labels = known[key] ?? SpanLabels(names(), tracer.form)
     known[key] = labels
-    (latestKey, latest) = (key, labels)
+    latestKey = key
+    latest = labels
     return labels
   }
 }

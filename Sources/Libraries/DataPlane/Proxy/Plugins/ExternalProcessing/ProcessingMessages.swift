@@ -87,7 +87,8 @@ struct ProcessingResponse {
   func overrideModes(of processor: inout ExternalProcessor) {
     // As in Envoy, full duplex is settled before a stream begins.
     guard let modes, processor.request.body != .fullDuplex, processor.response.body != .fullDuplex else { return }
-    let (unchanged, send): (UInt64, UInt64) = (0, 1)
+    let unchanged: UInt64 = 0
+    let send: UInt64 = 1
     let bodyModes = ExternalProcessor.BodyMode.allCases
     for step in ProcessingStep.allCases {
       let value = modes.unsigned(step.rawValue)
@@ -150,14 +151,52 @@ private enum Field {
   /// Of messages that have one field.
   static let only = 1
 
-  enum Headers { static let (map, endOfStream) = (1, 3) }
-  enum Header { static let (key, value, rawValue) = (1, 2, 3) }
-  enum Body { static let (bytes, endOfStream) = (1, 2) }
-  enum Response { static let (immediate, modeOverride, timeout) = (7, 9, 10) }
-  enum Common { static let (status, headers, body) = (1, 2, 3) }
-  enum BodyMutation { static let (body, clear, streamed) = (1, 2, 3) }
-  enum Mutation { static let (set, remove) = (1, 2) }
-  enum Option { static let (header, append, action) = (1, 2, 3) }
-  enum Immediate { static let (status, headers, body, grpcStatus, details) = (1, 2, 3, 4, 5) }
-  enum Time { static let (seconds, nanos) = (1, 2) }
+  enum Headers {
+    static let map = 1
+    static let endOfStream = 3
+  }
+  enum Header {
+    static let key = 1
+    static let value = 2
+    static let rawValue = 3
+  }
+  enum Body {
+    static let bytes = 1
+    static let endOfStream = 2
+  }
+  enum Response {
+    static let immediate = 7
+    static let modeOverride = 9
+    static let timeout = 10
+  }
+  enum Common {
+    static let status = 1
+    static let headers = 2
+    static let body = 3
+  }
+  enum BodyMutation {
+    static let body = 1
+    static let clear = 2
+    static let streamed = 3
+  }
+  enum Mutation {
+    static let set = 1
+    static let remove = 2
+  }
+  enum Option {
+    static let header = 1
+    static let append = 2
+    static let action = 3
+  }
+  enum Immediate {
+    static let status = 1
+    static let headers = 2
+    static let body = 3
+    static let grpcStatus = 4
+    static let details = 5
+  }
+  enum Time {
+    static let seconds = 1
+    static let nanos = 2
+  }
 }

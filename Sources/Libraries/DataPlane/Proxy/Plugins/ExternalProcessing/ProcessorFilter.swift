@@ -99,7 +99,8 @@ final class ProcessorFilter: StreamFilter {
 
   /// Hands the service all that has arrived but the head. The end passes on when the service sends it.
   private func stream(_ direction: FilterDirection, isTrailers: Bool) {
-    let (body, ends) = (exchange(&self[direction].held.body, with: []), exchange(&self[direction].held.hasEnd, with: false))
+    let body = exchange(&self[direction].held.body, with: [])
+    let ends = exchange(&self[direction].held.hasEnd, with: false)
     duplex[direction, default: DuplexBody()].credit += body.count
     duplex[direction]?.hasEnded = ends
     if isTrailers {

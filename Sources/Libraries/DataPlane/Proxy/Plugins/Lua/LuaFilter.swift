@@ -65,7 +65,8 @@ final class LuaFilter: StreamFilter {
 
   private static func reply(_ arguments: inout LuaArguments, isGRPC: Bool) -> Admission.Refusal {
     let status = UInt64(arguments.number())
-    var (body, headers) = (arguments.bytes(), arguments.pairs())
+    var body = arguments.bytes()
+    var headers = arguments.pairs()
     // The proxy writes gRPC's message from the body.
     if isGRPC, let message = headers.first(named: "grpc-message") {
       if body.isEmpty { body = PercentEscape.decoded(message[...]) }
@@ -94,7 +95,10 @@ final class LuaFilter: StreamFilter {
 
   /// - Parameter direction: nil: the script does not wait, and the call may outlive the request.
   private func call(_ arguments: inout LuaArguments, resuming direction: FilterDirection?) -> Bool {
-    let (cluster, milliseconds, body, headers) = (arguments.text(), arguments.number(), arguments.bytes(), arguments.pairs())
+    let cluster = arguments.text()
+    let milliseconds = arguments.number()
+    let body = arguments.bytes()
+    let headers = arguments.pairs()
     let call = FilterCall(cluster, headers: headers, body: body, milliseconds: milliseconds, of: machine.instance, in: queue) {
       [self] response in
       guard let direction else { return }

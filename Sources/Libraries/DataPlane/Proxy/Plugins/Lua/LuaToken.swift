@@ -39,7 +39,8 @@ enum LuaToken: Hashable {
     guard rest.first == UInt8(ascii: "[") else { return nil }
     let level = rest.dropFirst().prefix { $0 == UInt8(ascii: "=") }
     guard rest[level.endIndex...].first == UInt8(ascii: "[") else { return nil }
-    let (text, close) = (rest[(level.endIndex + 1)...], [UInt8(ascii: "]")] + level + [UInt8(ascii: "]")])
+    let text = rest[(level.endIndex + 1)...]
+    let close = [UInt8(ascii: "]")] + level + [UInt8(ascii: "]")]
     let end = text.indices.first { text[$0...].starts(with: close) } ?? text.endIndex
     rest = text[end...].dropFirst(close.count)
     return text[..<end]

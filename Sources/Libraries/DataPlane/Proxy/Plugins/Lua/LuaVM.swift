@@ -80,16 +80,19 @@ final class LuaVM: FilterVM {
     case "is guard": return .truth(isGuard)
     case "getenv": return variable(arguments.text()).map { [Array($0.utf8)] } ?? []
     case "metric":
-      let (kind, name) = (arguments.number(), "lua_".utf8 + arguments.bytes())
+      let kind = arguments.number()
+      let name = "lua_".utf8 + arguments.bytes()
       return metric { try $0.define(name, kind: kind) }
     case "metric value":
       let id = arguments.number()
       return metric { try $0.value(id) }
     case "increment":
-      let (id, amount) = (arguments.number(), Int64(arguments.text()) ?? 0)
+      let id = arguments.number()
+      let amount = Int64(arguments.text()) ?? 0
       return metric { try $0.increment(id, by: amount) }
     case "record":
-      let (id, value) = (arguments.number(), UInt64(arguments.text()) ?? 0)
+      let id = arguments.number()
+      let value = UInt64(arguments.text()) ?? 0
       return metric { try $0.record(id, value) }
     case let name: if let running { return running.filter.perform(name, &arguments, running.direction) }
     }

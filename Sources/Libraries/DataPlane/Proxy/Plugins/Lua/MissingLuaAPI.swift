@@ -39,7 +39,8 @@ package struct MissingLuaAPI: Equatable {
     for (index, current) in tokens.enumerated() {
       if case .string(let key) = current, token(index + 1) == .sign("]"), token(index + 2) == .sign("=") { own.insert(key) }
       guard case .name(let name) = current else { continue }
-      let (before, after) = (token(index - 1), token(index + 1))
+      let before = token(index - 1)
+      let after = token(index + 1)
       let isMethod = before == .sign(":") && token(index - 2) != .sign(":") && after != .sign(":")
       let isField = before == .sign(".") && token(index - 2) != .sign(".")
       if after == .sign("=") || before == .name("local") || Self.namesFunction(tokens[..<index]) { own.insert(name) }

@@ -71,12 +71,15 @@ struct ScriptStreamInfo {
     guard let exchange else { return nil }
     guard isInbound else { return exchange.original.additions?.clientRoute }
     guard let admission = exchange.inboundAdmission else { return nil }
-    let (target, state) = (admission.target, admission.point(in: exchange.state).state)
+    let target = admission.target
+    let state = admission.point(in: exchange.state).state
     return instance.worker.servedRoutes.route(to: target, isTLS: exchange.hasIdentity, in: state)
   }
 
   private func setMetadata(_ arguments: inout LuaArguments) -> Bool {
-    let (namespace, key, isText) = (arguments.text(), arguments.text(), arguments.number() == 1)
+    let namespace = arguments.text()
+    let key = arguments.text()
+    let isText = arguments.number() == 1
     let value: DynamicMetadata.Value = isText ? .bytes(arguments.bytes()) : .json(Array(arguments.text().utf8))
     return chain.properties.metadata.set(key, in: namespace, to: value, of: workload)
   }

@@ -26,7 +26,8 @@ struct ScriptTLS {
 
   /// The results of one of Envoy's methods.
   subscript(method: String) -> LuaState.Strings {
-    let (peer, own) = (session?.provenChain.first, session?.ownCertificate)
+    let peer = session?.provenChain.first
+    let own = session?.ownCertificate
     switch method {
     case "present": return .truth(true)
     case "validated": return .truth(peer != nil || identities != nil)

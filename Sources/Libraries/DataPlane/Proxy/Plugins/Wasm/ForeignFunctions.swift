@@ -23,7 +23,10 @@ enum ForeignFunctions {
 
   /// From `VerifySignatureArguments` to `VerifySignatureResult`.
   static func verifySignature(_ arguments: [UInt8]) throws -> [UInt8] {
-    let (signature, text, keyAsPEM, error) = (3, 4, 5, 2)
+    let signature = 3
+    let text = 4
+    let keyAsPEM = 5
+    let error = 2
     let fields = try message(arguments)
     guard let key = try key(in: fields, pem: keyAsPEM, isPrivate: false) else { return failure(unusableKey, in: error) }
     guard let digest = digest(in: fields) else { return failure(unknownDigest, in: error) }
@@ -35,7 +38,10 @@ enum ForeignFunctions {
 
   /// From `SignArguments` to `SignResult`.
   static func sign(_ arguments: [UInt8]) throws -> [UInt8] {
-    let (text, keyAsPEM, signature, error) = (3, 4, 2, 3)
+    let text = 3
+    let keyAsPEM = 4
+    let signature = 2
+    let error = 3
     let fields = try message(arguments)
     guard let key = try key(in: fields, pem: keyAsPEM, isPrivate: true) else { return failure(unusableKey, in: error) }
     guard let digest = digest(in: fields) else { return failure(unknownDigest, in: error) }
@@ -62,7 +68,8 @@ enum ForeignFunctions {
   }
 
   private static func key(in fields: MessageFields, pem field: Int, isPrivate: Bool) throws -> SignatureKey? {
-    let (der, pem) = (fields.bytes(keyAsDERField) ?? [], fields.bytes(field) ?? [])
+    let der = fields.bytes(keyAsDERField) ?? []
+    let pem = fields.bytes(field) ?? []
     guard der.isEmpty != pem.isEmpty else { throw WasmStatus.badArgument }
     return SignatureKey(der + pem, isPEM: der.isEmpty, isPrivate: isPrivate)
   }

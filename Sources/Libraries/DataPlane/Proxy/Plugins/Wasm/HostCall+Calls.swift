@@ -4,7 +4,11 @@ import Protobuf
 // Calls to services of the mesh. Their callbacks run in the root context.
 extension HostCall {
   mutating func httpCall() throws {
-    let (cluster, headers, body, trailers, milliseconds) = try (text(), pairs(), bytes(), pairs(), number())
+    let cluster = try text()
+    let headers = try pairs()
+    let body = try bytes()
+    let trailers = try pairs()
+    let milliseconds = number()
     let map = trailers.isEmpty ? nil : HeaderMap()
     try require(map?.replaceAll(with: trailers) ?? true)
     let id = machine.nextID()
@@ -20,7 +24,10 @@ extension HostCall {
   }
 
   mutating func grpcCall(isStream: Bool) throws {
-    let (cluster, service, method, metadata) = try (Self.cluster(bytes()), text(), text(), pairs())
+    let cluster = try Self.cluster(bytes())
+    let service = try text()
+    let method = try text()
+    let metadata = try pairs()
     let unary = isStream ? nil : (message: try bytes(), milliseconds: number())
     let id = machine.nextID()
     var reply: [UInt8]?
@@ -39,13 +46,16 @@ extension HostCall {
 
   /// SDKs send a cluster's name, or Envoy's `GrpcService` message with one.
   private static func cluster(_ bytes: [UInt8]) -> String {
-    let (envoyGRPC, clusterName) = (1, 1)
+    let envoyGRPC = 1
+    let clusterName = 1
     let name = try? MessageFields(bytes[...]).message(envoyGRPC)?.bytes(clusterName)
     return String(decoding: name ?? bytes, as: UTF8.self)
   }
 
   mutating func grpcSend() throws {
-    let (id, message, ends) = try (number(), bytes(), number() != 0)
+    let id = number()
+    let message = try bytes()
+    let ends = number() != 0
     let call = try found(machine.calls[id])
     try require(call.isStream && call.send(message))
     if ends { call.halfClose() }

@@ -5,7 +5,8 @@ import Telemetry
 // What Envoy adds to proxy-wasm: its foreign functions, and `envoy_resolve_dns`.
 extension HostCall {
   mutating func callForeignFunction() throws {
-    let (name, arguments) = try (text(), bytes())
+    let name = try text()
+    let arguments = try bytes()
     var result: [UInt8] = []
     switch name {
     case "compress": result = try ForeignFunctions.compress(arguments)
@@ -25,7 +26,8 @@ extension HostCall {
 
   /// `SetEnvoyFilterStateArguments`.
   private func setFilterState(_ fields: MessageFields) throws {
-    let (path, value) = (1, 2)
+    let path = 1
+    let value = 2
     let key = String(decoding: fields.bytes(path) ?? [], as: UTF8.self)
     try require(!key.isEmpty && key.utf8.count <= FilterLimits.nameBytes)
     // Envoy's other keys steer its own filters. A plug-in must not believe that it has chosen a cluster or a server name.
@@ -57,7 +59,9 @@ extension HostCall {
   }
 
   mutating func resolveName() throws {
-    let (name, id, worker) = (try text(), machine.nextID(), machine.instance.worker)
+    let name = try text()
+    let id = machine.nextID()
+    let worker = machine.instance.worker
     try require(!name.isEmpty && name.utf8.count <= FilterLimits.nameBytes && !name.utf8.contains(0))
     guard machine.lookups < FilterLimits.lookups else { throw WasmStatus.internalFailure }
     try put(id)

@@ -17,7 +17,9 @@ extension HostCall {
   }
 
   mutating func setProperty() throws {
-    let (path, value, instance) = try (path(), bytes(), machine.instance)
+    let path = try path()
+    let value = try bytes()
+    let instance = machine.instance
     try require(
       stream?.chain?.properties.set(path, value, of: instance) ?? machine.rootProperties.set(path, value, of: instance))
   }

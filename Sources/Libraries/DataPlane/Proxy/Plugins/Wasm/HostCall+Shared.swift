@@ -24,7 +24,8 @@ extension HostCall {
 
   mutating func resolveQueue() throws {
     // The first argument is a VM's id, which Istio leaves empty for all.
-    let (_, name) = try (bytes(), bytes())
+    _ = try bytes()
+    let name = try bytes()
     try put(found(store.queue(named: name)))
   }
 
@@ -34,22 +35,29 @@ extension HostCall {
   }
 
   mutating func defineMetric() throws {
-    let (store, kind, name) = try (store, number(), bytes())
+    let store = store
+    let kind = number()
+    let name = try bytes()
     try put(store.metrics.withLock { try $0.define(name, kind: kind) })
   }
 
   mutating func incrementMetric() throws {
-    let (store, id, offset) = (store, number(), Int64(bitPattern: wideNumber()))
+    let store = store
+    let id = number()
+    let offset = Int64(bitPattern: wideNumber())
     try store.metrics.withLock { try $0.increment(id, by: offset) }
   }
 
   mutating func recordMetric() throws {
-    let (store, id, value) = (store, number(), wideNumber())
+    let store = store
+    let id = number()
+    let value = wideNumber()
     try store.metrics.withLock { try $0.record(id, value) }
   }
 
   mutating func getMetric() throws {
-    let (store, id) = (store, number())
+    let store = store
+    let id = number()
     try put(store.metrics.withLock { try $0.value(id) })
   }
 }

@@ -39,19 +39,26 @@ extension HostCall {
   }
 
   mutating func getBuffer() throws {
-    let (buffer, start, count) = try (buffer(), number(), number())
+    let buffer = try buffer()
+    let start = number()
+    let count = number()
     try put(bytes: Array(buffer.dropFirst(Int(start)).prefix(Int(count))))
   }
 
   mutating func getBufferStatus() throws {
-    let (count, flags) = (try buffer().count, UInt32(0))
+    let count = try buffer().count
+    let flags = UInt32(0)
     try put(UInt32(count))
     try put(flags)
   }
 
   mutating func setBuffer() throws {
-    let (type, start, count, new) = try (choice(WasmBufferType.self), Int(number()), Int(number()), bytes(upTo: .max))
-    let (stream, direction) = try (found(stream), found(type.direction))
+    let type = try choice(WasmBufferType.self)
+    let start = Int(number())
+    let count = Int(number())
+    let new = try bytes(upTo: .max)
+    let stream = try found(stream)
+    let direction = try found(type.direction)
     // Bytes must not come before a message's head, or after its end.
     guard stream[direction].hasBegun || stream.chain?.isNetwork == true, !stream[direction].isFinished else {
       throw WasmStatus.notFound
@@ -63,7 +70,11 @@ extension HostCall {
   }
 
   mutating func sendLocalResponse() throws {
-    let (status, details, body, headers, grpcStatus) = try (number(), text(), bytes(), pairs(), number())
+    let status = number()
+    let details = try text()
+    let body = try bytes()
+    let headers = try pairs()
+    let grpcStatus = number()
     let refusal = Admission.Refusal(
       status: UInt64(status), details: details.isEmpty ? "wasm_response" : details, headers: headers, body: body,
       grpcStatus: UInt8(exactly: grpcStatus))

@@ -31,7 +31,9 @@ extension HostCall {
 
   private mutating func writeOutput() throws {
     let vectorBytes = 8
-    let (descriptor, address, count) = (number(), number(), min(Int(number()), Int(UIO_MAXIOV)))
+    let descriptor = number()
+    let address = number()
+    let count = min(Int(number()), Int(UIO_MAXIOV))
     guard descriptor == STDOUT_FILENO || descriptor == STDERR_FILENO else { throw WASIError.badDescriptor }
     let vectors = try memory(at: address, count: count * vectorBytes)
     var line: [UInt8] = []
@@ -47,19 +49,23 @@ extension HostCall {
   }
 
   private mutating func describeOutput() throws {
-    let (characterDevice, writeRight): (UInt64, UInt64) = (2, 1 << 6)
-    let (descriptor, address) = (number(), number())
+    let characterDevice: UInt64 = 2
+    let writeRight: UInt64 = 1 << 6
+    let descriptor = number()
+    let address = number()
     guard descriptor <= STDERR_FILENO else { throw WASIError.badDescriptor }
     try write([characterDevice, writeRight, 0].flatMap(\.wasmBytes), at: address)
   }
 
   private mutating func readClock() throws {
-    let (clock, _) = (number(), wideNumber())
+    let clock = number()
+    let _ = wideNumber()
     try put(clock == CLOCK_REALTIME ? wallClockNanoseconds() : UInt64((EventLoop.monotonicNow() - .zero).nanosecondsClamped))
   }
 
   private mutating func fillRandom() throws {
-    let (address, count) = (number(), Int(number()))
+    let address = number()
+    let count = Int(number())
     guard count <= FilterLimits.randomBytes else { throw WASIError.invalid }
     if count > 0 { try write(secureRandom(count: count), at: address) }
   }
@@ -72,7 +78,8 @@ extension HostCall {
 
   /// `NAME=value` with a zero byte.
   private var environment: [[UInt8]] {
-    let (plugin, workload) = (machine.plugin, machine.instance.workload)
+    let plugin = machine.plugin
+    let workload = machine.instance.workload
     let ofSidecar = [
       "POD_NAME": workload.name, "POD_NAMESPACE": workload.namespace, "SERVICE_ACCOUNT": workload.serviceAccount,
     ]

@@ -25,7 +25,8 @@ struct HostCall {
 
   /// An address and a length.
   mutating func bytes(upTo limit: Int = FilterLimits.bodyBytes) throws -> [UInt8] {
-    let (address, count) = (number(), Int(number()))
+    let address = number()
+    let count = Int(number())
     let range = try memory(at: address, count: count)
     guard count <= limit else { throw WasmStatus.badArgument }
     return Array(range)

@@ -24,7 +24,8 @@ struct PluginMetrics {
 
   mutating func define(_ written: [UInt8], kind number: UInt32) throws -> UInt32 {
     guard number < Self.kinds.count, (1...FilterLimits.nameBytes).contains(written.count) else { throw WasmStatus.badArgument }
-    let (name, kind) = (Self.exposedName(written), Self.kinds[Int(number)])
+    let name = Self.exposedName(written)
+    let kind = Self.kinds[Int(number)]
     if let index = indices[name] {
       guard metrics[index].kind == kind else { throw WasmStatus.badArgument }
       return UInt32(index + 1)

@@ -132,7 +132,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     self.ticket = ticket
     self.endpoint = endpoint
     tried.append(ticket.key)
-    (head, body) = (self.request, requestBody)
+    head = self.request
+    body = requestBody
     if endpoint.isLocal {
       guard let local = inboundTarget(of: endpoint, for: target.service) else {
         return failAttempt(UpstreamFailure(.notProcessed, isSent: false))
@@ -189,7 +190,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   }
 
   func refused(by refusal: Admission.Refusal, at point: EnforcementPoint.Kind) {
-    (result.status, result.flags) = (refusal.answer.status, refusal.answer.flags)
+    result.status = refusal.answer.status
+    result.flags = refusal.answer.flags
     var response = ResponseHead()
     let body = ProxyReply(refusal).write(into: &response, isGRPC: terms.isGRPC, answering: request.method) { _ in }
     settle(status: Int(refusal.answer.status))
@@ -295,7 +297,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   }
 
   private func fail(_ status: UInt16, _ flags: ResponseFlags, _ error: ProxyError) {
-    (result.status, result.flags) = (status, flags)
+    result.status = status
+    result.flags = flags
     end(error)
   }
 
@@ -406,7 +409,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   }
 
   func upstreamResponded(_ head: inout ResponseHead) {
-    (result.status, result.flags) = (UInt16(clamping: head.status), [])
+    result.status = UInt16(clamping: head.status)
+    result.flags = []
     hasResponse = true
     if terms.isGRPC { result.grpcStatus = GRPCStatus.read(head.headers) }
     if head.status == 101 { return end(.upstreamProtocolError) }

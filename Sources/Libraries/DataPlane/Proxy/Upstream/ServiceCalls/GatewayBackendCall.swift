@@ -38,7 +38,10 @@ public struct GatewayBackendCall: Sendable {
   public init(
     _ url: HTTPURL, id: String, within timeout: Duration, at isListener: @escaping @Sendable (GatewayListener) -> Bool
   ) {
-    (self.url, self.id, self.timeout, self.isListener) = (url, id, timeout, isListener)
+    self.url = url
+    self.id = id
+    self.timeout = timeout
+    self.isListener = isListener
   }
 
   func run(on worker: Worker, then: @escaping (Outcome) -> Void) {

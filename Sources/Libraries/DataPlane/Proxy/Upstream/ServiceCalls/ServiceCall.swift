@@ -119,7 +119,8 @@ final class ServiceCall: ClusterCallObserver {
   }
 
   func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) {
-    (answer.trailers, failure) = (trailers, error)
+    answer.trailers = trailers
+    failure = error
     finish(error == nil ? answer : nil)
   }
 }

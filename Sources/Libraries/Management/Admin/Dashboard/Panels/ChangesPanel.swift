@@ -103,7 +103,8 @@ struct ChangesPanel {
   ) throws(RouteWeights.Refusal) -> String {
     let parts = request.service.split(separator: "/", maxSplits: 1).map(String.init)
     guard parts.count == 2 else { throw RouteWeights.Refusal("'\(request.service)' is not NAMESPACE/NAME") }
-    let (namespace, name) = (parts[0], parts[1])
+    let namespace = parts[0]
+    let name = parts[1]
     if let origin = request.origin {
       guard let (object, rule) = try? written(origin, in: control) else {
         throw RouteWeights.Refusal("\(origin) is not there any more: somebody has changed it")

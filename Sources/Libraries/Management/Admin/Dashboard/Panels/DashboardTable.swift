@@ -34,7 +34,8 @@ struct DashboardTable {
     let (digits, scale) = Self.figures(of: number)
     json.append(atMost: 2 * ByteCursor.decimalBytesMax) { out in
       out.write(decimal: digits / scale)
-      var (rest, unit) = (digits % scale, scale)
+      var rest = digits % scale
+      var unit = scale
       if rest > 0 { out.write(0x2E) }
       while rest > 0 {
         unit /= 10

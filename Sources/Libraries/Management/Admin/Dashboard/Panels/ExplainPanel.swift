@@ -33,7 +33,8 @@ struct ExplainPanel {
           code: .notFound,
           message: "no workload runs on node \(node.name), whose routes the request could take; say who sends it")
       }
-      (request.from, request.namespace) = (any.name, any.namespace)
+      request.from = any.name
+      request.namespace = any.namespace
     } else if local.contains(where: { $0.namespace == namespace && ($0.name == name || $0.app == name) }) {
       request.from = name
     } else {

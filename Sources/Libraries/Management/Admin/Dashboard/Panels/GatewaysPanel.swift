@@ -61,7 +61,8 @@ struct GatewaysPanel {
   let node: NodeServices
 
   func gateways() async -> GatewaysView {
-    let (view, serving) = (node.cluster.view, await node.snapshots.serving)
+    let view = node.cluster.view
+    let serving = await node.snapshots.serving
     let counts = Counts(families: Array(await node.proxy.featureMetrics().joined()))
     let listeners: [GatewayListener] = serving?.snapshot.gateways ?? []
     return GatewaysView(

@@ -105,7 +105,8 @@ struct MapPanel {
   /// of the last minute and that of 15 minutes.
   func numbers() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
-    let (graph, health) = (overview.graph, overview.health)
+    let graph = overview.graph
+    let health = overview.health
     var table = DashboardTable(shape: overview.shape)
     table.list(named: "calls") { table in
       for (line, level) in zip(graph.lines, health.lines) {

@@ -95,9 +95,13 @@ struct DashboardRequest: Codable, Sendable, Hashable {
     guard let first = story.hops.first?.request else { return nil }
     self.id = id
     time = first.began / 1000
-    (method, path, revision, status) = (first.method, first.path, first.revision, first.status)
+    method = first.method
+    path = first.path
+    revision = first.revision
+    status = first.status
     let cause = RequestCause(of: story)
-    (self.cause, next) = (cause?.sentence, cause?.next)
+    self.cause = cause?.sentence
+    next = cause?.next
     self.missing = missing
     hops = story.hops.enumerated().map { index, hop in
       let isDeciding = index == cause?.hop

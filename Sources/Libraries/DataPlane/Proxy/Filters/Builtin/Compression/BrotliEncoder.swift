@@ -27,7 +27,8 @@ final class BrotliEncoder: StreamEncoder {
 
   init?(quality: Int32, windowBits: Int32, mode: Int32, length: UInt64?) {
     guard let library = Self.library, let state = library.create(nil, nil, nil) else { return nil }
-    (self.library, self.state) = (library, state)
+    self.library = library
+    self.state = state
     // From a hint of 1 MiB on, the library takes tables of 4 MiB and more.
     let hint = Int32(min(length ?? .max, 1 << 19))
     for (parameter, value) in [(Parameter.mode, mode), (.quality, quality), (.windowBits, windowBits), (.sizeHint, hint)] {
@@ -38,12 +39,15 @@ final class BrotliEncoder: StreamEncoder {
   deinit { library.destroy(state) }
 
   func encode(_ input: UnsafeRawBufferPointer, isLast: Bool, to output: inout [UInt8]) -> Bool {
-    let (flush, finish): (Int32, Int32) = (1, 2)
-    var (next, left) = (input.baseAddress, input.count)
+    let flush: Int32 = 1
+    let finish: Int32 = 2
+    var next = input.baseAddress
+    var left = input.count
     var isSound = true
     repeat {
       output.appendEncoded { room in
-        var (place, unused) = (room.baseAddress, room.count)
+        var place = room.baseAddress
+        var unused = room.count
         isSound = library.compress(state, isLast ? finish : flush, &left, &next, &unused, &place, nil) != 0
         return unused
       }

@@ -37,7 +37,9 @@ final class CompressionFilter: BuiltinFilter {
       counts.uncompressed += 1
       return nil
     }
-    (self.budget, reserved, self.encoder) = (budget, library.encoderBytes, encoder)
+    self.budget = budget
+    reserved = library.encoderBytes
+    self.encoder = encoder
     counts.compressed[library.coding, default: 0] += 1
     CompressibleResponse.announce(library.coding, in: &head)
   }

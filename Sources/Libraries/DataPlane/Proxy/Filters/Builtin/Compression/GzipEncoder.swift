@@ -11,7 +11,9 @@ final class GzipEncoder: StreamEncoder {
     self.library = library
     stream = .allocate(capacity: 1)
     stream.initialize(to: Zlib.Stream())
-    let (deflated, gzipFormat, size): (Int32, Int32, Int32) = (8, 16, Int32(MemoryLayout<Zlib.Stream>.size))
+    let deflated: Int32 = 8
+    let gzipFormat: Int32 = 16
+    let size = Int32(MemoryLayout<Zlib.Stream>.size)
     guard library.deflateBegin(stream, level, deflated, windowBits + gzipFormat, memoryLevel, strategy, "1", size) == 0 else {
       return nil
     }
@@ -23,13 +25,18 @@ final class GzipEncoder: StreamEncoder {
   }
 
   func encode(_ input: UnsafeRawBufferPointer, isLast: Bool, to output: inout [UInt8]) -> Bool {
-    let (syncFlush, finish): (Int32, Int32) = (2, 4)
-    let (ok, streamEnd, noProgress): (Int32, Int32, Int32) = (0, 1, -5)
-    (stream.pointee.input.next, stream.pointee.input.available) = (input.baseAddress, UInt32(input.count))
+    let syncFlush: Int32 = 2
+    let finish: Int32 = 4
+    let ok: Int32 = 0
+    let streamEnd: Int32 = 1
+    let noProgress: Int32 = -5
+    stream.pointee.input.next = input.baseAddress
+    stream.pointee.input.available = UInt32(input.count)
     var status = ok
     repeat {
       output.appendEncoded { room in
-        (stream.pointee.output.next, stream.pointee.output.available) = (room.baseAddress, UInt32(room.count))
+        stream.pointee.output.next = room.baseAddress
+        stream.pointee.output.available = UInt32(room.count)
         status = library.deflateStep(stream, isLast ? finish : syncFlush)
         return Int(stream.pointee.output.available)
       }

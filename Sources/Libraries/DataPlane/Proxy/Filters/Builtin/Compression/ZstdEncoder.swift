@@ -30,7 +30,8 @@ final class ZstdEncoder: StreamEncoder {
 
   init?(level: Int32, hasChecksum: Bool, length: UInt64?) {
     guard let library = Self.library, let context = library.create() else { return nil }
-    (self.library, self.context) = (library, context)
+    self.library = library
+    self.context = context
     let settings: [(Parameter, Int32)] = [
       (.level, level), (.windowBits, CompressionLimits.zstdWindowBits), (.hashBits, CompressionLimits.zstdWindowBits),
       (.chainBits, CompressionLimits.zstdChainBits), (.checksum, hasChecksum ? 1 : 0),
@@ -44,7 +45,8 @@ final class ZstdEncoder: StreamEncoder {
   deinit { _ = library.free(context) }
 
   func encode(_ input: UnsafeRawBufferPointer, isLast: Bool, to output: inout [UInt8]) -> Bool {
-    let (flush, end): (Int32, Int32) = (1, 2)
+    let flush: Int32 = 1
+    let end: Int32 = 2
     var source: Buffer = (input.baseAddress, input.count, 0)
     var pending = 0
     repeat {
