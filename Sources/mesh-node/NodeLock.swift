@@ -14,7 +14,8 @@ struct NodeLock {
   func holder(otherThan known: pid_t? = nil) -> pid_t? {
     var status = stat()
     guard stat(path, &status) == 0, let text = try? readFile(path, bytesMax: 32),
-      let recorded = parseDecimal(text.prefix { $0 != 0x0A }, max: UInt64(pid_t.max)), recorded > 0, pid_t(recorded) != known,
+      let recorded = parseDecimal(text.prefix { $0 != ASCII.newline }, max: UInt64(pid_t.max)), recorded > 0,
+      pid_t(recorded) != known,
       let table = try? readFile("/proc/locks", bytesMax: CommandLineLimits.lockTableBytesMax)
     else { return nil }
     // The recorded id may be stale, or of another PID namespace, and then belongs to a stranger. The kernel has to confirm it.

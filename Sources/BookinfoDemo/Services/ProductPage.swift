@@ -145,7 +145,7 @@ extension ProductPage {
   private func logIn(_ request: HTTPRequest) -> HTTPResponse {
     let given = Form(parsing: request.body)["username"] ?? Form(parsing: (request.query ?? "").utf8)["username"] ?? ""
     let user = String(given.drop(while: { $0 == " " }).reversed().drop(while: { $0 == " " }).reversed())
-    guard user.utf8.count <= Limits.userNameBytes, user.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
+    guard user.utf8.count <= Limits.userNameBytes, user.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete }) else {
       return HTTPResponse(
         status: 400, text: "A user name has at most \(Limits.userNameBytes) bytes and no control characters.\n")
     }
@@ -173,7 +173,7 @@ extension ProductPage {
   }
 
   private static func isWebAddress(_ text: String) -> Bool {
-    let isVisible = text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }
+    let isVisible = text.utf8.allSatisfy { $0 > ASCII.space && $0 < ASCII.delete }
     return isVisible && ["http://", "https://", "/"].contains { text.utf8.starts(with: $0.utf8) }
   }
 }

@@ -11,7 +11,7 @@ enum ForeignPortRecord {
   static func attach(to ports: ForeignPorts, _ parts: NodeParts) {
     if parts.options.isReload { parts.storage.set(fact, nil) }
     let stored = parts.options.isReload ? nil : try? parts.storage.value(fact)
-    let addresses = (stored ?? []).split(separator: 0x0A).compactMap {
+    let addresses = (stored ?? []).split(separator: ASCII.newline).compactMap {
       try? SocketAddress(parsing: String(decoding: $0, as: UTF8.self))
     }
     ports.configure(wait: parts.file.limits.foreignPortWait, remembered: Set(addresses), at: EventLoop.monotonicNow()) {

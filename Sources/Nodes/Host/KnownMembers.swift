@@ -30,7 +30,7 @@ struct KnownMembers {
     if hasToken { throw StartFailure("\(file.path) would begin a new cluster; move it away to join with the token") }
     guard let secret = try? JoinSecret(path: file.joinSecretPath), let bytes = try? readFile(path, bytesMax: Self.bytesMax)
     else { return }
-    let lines = bytes.split(separator: 0x0A).map { String(decoding: $0, as: UTF8.self) }
+    let lines = bytes.split(separator: ASCII.newline).map { String(decoding: $0, as: UTF8.self) }
     let addresses = lines.dropFirst().prefix(Self.addressesMax).compactMap { try? SocketAddress(parsing: $0) }
     guard lines.first == heading(secret), let member = addresses.first(where: Self.listens) else { return }
     throw StartFailure(

@@ -1,5 +1,6 @@
 import Dispatch
 import Glibc
+import Primitives
 import Synchronization
 
 /// The file, pipe or terminal of a log. Opening and writing may block for ever, so a running node leaves both to `LogOutput`.
@@ -65,20 +66,21 @@ final class LogDestination: Sendable {
   func write(_ lines: [UInt8], moved: () -> Void) -> Int {
     guard let descriptor else { return 0 }
     // A line that was cut off must not swallow the next one.
-    if isCut.load(ordering: .relaxed), Self.write([0x0A], to: descriptor) == nil { return 0 }
+    if isCut.load(ordering: .relaxed), Self.write([ASCII.newline], to: descriptor) == nil { return 0 }
     let isWhole = lines.count <= Int(PIPE_BUF) || status.st_mode & S_IFMT == S_IFREG
     var end = 0
     while end < lines.count, let count = Self.write(isWhole ? lines[end...] : Self.piece(of: lines[end...]), to: descriptor) {
       end += count
       moved()
     }
-    isCut.store(end > 0 && end < lines.count && lines[end - 1] != 0x0A, ordering: .relaxed)
+    isCut.store(end > 0 && end < lines.count && lines[end - 1] != ASCII.newline, ordering: .relaxed)
     return end
   }
 
   /// The first lines, as many as a pipe keeps apart from those of other writers (pipe(7)).
   private static func piece(of lines: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-    (lines.prefix(Int(PIPE_BUF)).lastIndex(of: 0x0A) ?? lines.firstIndex(of: 0x0A)).map { lines[...$0] } ?? lines
+    (lines.prefix(Int(PIPE_BUF)).lastIndex(of: ASCII.newline) ?? lines.firstIndex(of: ASCII.newline)).map { lines[...$0] }
+      ?? lines
   }
 
   private static func write(_ bytes: ArraySlice<UInt8>, to descriptor: Int32) -> Int? {

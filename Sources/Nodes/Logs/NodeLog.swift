@@ -42,7 +42,7 @@ public final class NodeLog: Sendable {
       lines += line
       guard lines.count > LogLimits.recentBytesMax * 2 else { return }
       lines.removeFirst(lines.count - LogLimits.recentBytesMax)
-      lines.removeFirst((lines.firstIndex(of: 0x0A) ?? -1) + 1)
+      lines.removeFirst((lines.firstIndex(of: ASCII.newline) ?? -1) + 1)
     }
   }
 

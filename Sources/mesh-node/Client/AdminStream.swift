@@ -29,7 +29,7 @@ final class AdminStream<Line: Decodable> {
     }
     try readHead()
     var lines: [Line] = []
-    while isPastHead, head.status == 200, let newline = pending.firstIndex(of: 0x0A) {
+    while isPastHead, head.status == 200, let newline = pending.firstIndex(of: ASCII.newline) {
       lines.append(try JSONDecoder().decode(Line.self, from: Data(pending[..<newline])))
       pending.removeFirst(newline + 1)
     }

@@ -121,7 +121,7 @@ extension Command {
     let path = text.hasPrefix("@") ? String(text.dropFirst()) : text
     do {
       let bytes = try SavedText.utf8(readFile(path == "-" ? "/dev/stdin" : path, bytesMax: CommandLineLimits.tokenFileBytesMax))
-      return String(decoding: bytes.filter { $0 > 0x20 }, as: UTF8.self)
+      return String(decoding: bytes.filter { $0 > ASCII.space }, as: UTF8.self)
     } catch { throw CommandFailure("the token cannot be read from \(path): \(error)") }
   }
 }

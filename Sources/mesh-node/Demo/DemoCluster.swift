@@ -131,7 +131,7 @@ final class DemoCluster {
   /// The last line of a log, for a person who wants to know why a process ended.
   private func lastLine(of path: String) -> String? {
     guard let bytes = try? readFile(path, bytesMax: 256 << 20) else { return nil }
-    return bytes.split(separator: 0x0A).last.map { Terminal.clean(String(decoding: $0.suffix(300), as: UTF8.self)) }
+    return bytes.split(separator: ASCII.newline).last.map { Terminal.clean(String(decoding: $0.suffix(300), as: UTF8.self)) }
   }
 
   /// The process that has a node's data directory, where that is not the demo's child.

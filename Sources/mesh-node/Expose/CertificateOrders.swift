@@ -39,7 +39,9 @@ struct CertificateOrders {
       throw UsageError("--acme is an https URL, letsencrypt or letsencrypt-staging, not '\(written)'")
     }
     let authorities = try arguments.value("acme-ca").map { try ConfigSources.source($0, reading: $0).bytes }
-    guard authorities?.contains(where: { $0 > 0x20 }) ?? true else { throw CommandFailure("the file of --acme-ca is empty") }
+    guard authorities?.contains(where: { $0 > ASCII.space }) ?? true else {
+      throw CommandFailure("the file of --acme-ca is empty")
+    }
     let name = Self.directories[written] == nil ? "acme-\(Exposure.name(of: server.host.replacing(":", with: "-")))" : written
     return (
       ObjectKey(kind: .clusterIssuer, namespace: "", name: name),

@@ -45,7 +45,7 @@ extension HostOptions {
     func file(_ name: String) throws -> [UInt8]? {
       guard let path = arguments.value(name) else { return nil }
       let bytes: [UInt8] = try ConfigSources.source("the file of --\(name)", reading: path == "-" ? "/dev/stdin" : path).bytes
-      guard bytes.contains(where: { $0 > 0x20 }) else { throw CommandFailure("the file of --\(name) is empty") }
+      guard bytes.contains(where: { $0 > ASCII.space }) else { throw CommandFailure("the file of --\(name) is empty") }
       return bytes
     }
     for written in try list("without") ?? [] {

@@ -11,12 +11,14 @@ struct AuthorityParts {
     guard !bytes.isEmpty, bytes.count <= 255 + 6 else { throw MessageError(.malformedHost) }
     var end: Int
     var canonical = true
-    if bytes[0] == 0x5B {
+    if bytes[0] == ASCII.leftBracket {
       end = 1
-      while end < bytes.count, bytes[end] != 0x5D {
+      while end < bytes.count, bytes[end] != ASCII.rightBracket {
         let byte = bytes[end]
-        guard ASCII.hexValue(byte) != nil || byte == 0x3A || byte == 0x2E else { throw MessageError(.malformedHost) }
-        if byte >= 0x41, byte <= 0x46 { canonical = false }
+        guard ASCII.hexValue(byte) != nil || byte == ASCII.colon || byte == ASCII.dot else {
+          throw MessageError(.malformedHost)
+        }
+        if byte >= ASCII.upperA, byte <= ASCII.upperF { canonical = false }
         end += 1
       }
       guard end > 2, end < bytes.count else { throw MessageError(.malformedHost) }
@@ -24,27 +26,27 @@ struct AuthorityParts {
     } else {
       end = 0
       while end < bytes.count, ByteClass.has(bytes[end], ByteClass.regName) {
-        if bytes[end] >= 0x41, bytes[end] <= 0x5A { canonical = false }
+        if bytes[end] >= ASCII.upperA, bytes[end] <= ASCII.upperZ { canonical = false }
         end += 1
       }
     }
     var hostEnd = end
-    if hostEnd > 0, bytes[hostEnd - 1] == 0x2E {
+    if hostEnd > 0, bytes[hostEnd - 1] == ASCII.dot {
       hostEnd -= 1
       canonical = false
     }
     // One trailing dot is the root of DNS; a second one would be an empty label.
-    guard hostEnd > 0, bytes[hostEnd - 1] != 0x2E else { throw MessageError(.malformedHost) }
+    guard hostEnd > 0, bytes[hostEnd - 1] != ASCII.dot else { throw MessageError(.malformedHost) }
     if end < bytes.count {
-      guard bytes[end] == 0x3A, bytes.count - end - 1 <= 5 else { throw MessageError(.malformedHost) }
+      guard bytes[end] == ASCII.colon, bytes.count - end - 1 <= 5 else { throw MessageError(.malformedHost) }
       var number = 0
       for i in (end + 1)..<bytes.count {
         guard ASCII.isDigit(bytes[i]) else { throw MessageError(.malformedHost) }
-        number = number * 10 + Int(bytes[i] - 0x30)
+        number = number * 10 + Int(bytes[i] - ASCII.zero)
       }
       guard let port = UInt16(exactly: number), port > 0 else { throw MessageError(.malformedHost) }
       // One way to write a port: what policies compare is what is forwarded.
-      if bytes[end + 1] == 0x30 { canonical = false }
+      if bytes[end + 1] == ASCII.zero { canonical = false }
       self.port = port
     } else {
       port = nil

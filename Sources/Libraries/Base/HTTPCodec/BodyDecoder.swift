@@ -103,7 +103,9 @@ public struct BodyDecoder: Sendable {
       if isLenient { completeLineEnd(before: bytes[position]) }
       line.append(bytes[position])
       position += 1
-      guard line[0] == 0x0D, line.count < 2 || line[1] == 0x0A else { throw MessageError(.malformedChunkEnd) }
+      guard line[0] == ASCII.carriageReturn, line.count < 2 || line[1] == ASCII.newline else {
+        throw MessageError(.malformedChunkEnd)
+      }
       if line.count == 2 {
         line.removeAll(keepingCapacity: true)
         state = .chunked(.size)
@@ -125,13 +127,13 @@ public struct BodyDecoder: Sendable {
     while position < bytes.count {
       let byte = bytes[position]
       position += 1
-      if byte == 0x0A {
+      if byte == ASCII.newline {
         if isLenient { completeLineEnd(before: byte) }
-        guard line.last == 0x0D else { throw MessageError(.bareCarriageReturnOrLineFeed) }
+        guard line.last == ASCII.carriageReturn else { throw MessageError(.bareCarriageReturnOrLineFeed) }
         line.removeLast()
         return true
       }
-      if line.last == 0x0D { throw MessageError(.bareCarriageReturnOrLineFeed) }
+      if line.last == ASCII.carriageReturn { throw MessageError(.bareCarriageReturnOrLineFeed) }
       guard line.count < limits.chunkLineBytes else { throw MessageError(.malformedChunkSize) }
       line.append(byte)
     }
@@ -139,7 +141,7 @@ public struct BodyDecoder: Sendable {
   }
 
   private mutating func completeLineEnd(before byte: UInt8) {
-    if byte == 0x0A, line.last != 0x0D { line.append(0x0D) }
+    if byte == ASCII.newline, line.last != ASCII.carriageReturn { line.append(ASCII.carriageReturn) }
   }
 
   /// Hexadecimal digits, then nothing or an extension that is checked and dropped.
@@ -153,9 +155,9 @@ public struct BodyDecoder: Sendable {
     }
     guard digits > 0 else { throw MessageError(.malformedChunkSize) }
     guard size <= limits.chunkBytes else { throw MessageError(.chunkTooLarge) }
-    while isLenient, digits < line.count, line[digits] == 0x20 || line[digits] == 0x09 { digits += 1 }
+    while isLenient, digits < line.count, line[digits] == ASCII.space || line[digits] == ASCII.tab { digits += 1 }
     guard digits < line.count else { return size }
-    guard line[digits] == 0x3B, HeaderBlock.isFieldValue(line.span.extracting(digits...)) else {
+    guard line[digits] == ASCII.semicolon, HeaderBlock.isFieldValue(line.span.extracting(digits...)) else {
       throw MessageError(.malformedChunkSize)
     }
     return size
@@ -201,27 +203,27 @@ extension HeaderBlock {
 public enum ChunkedEncoder {
   public static func writeSize(_ count: Int, into output: inout [UInt8]) {
     output.appendHex(UInt64(max(0, count)))
-    output.append(0x0D)
-    output.append(0x0A)
+    output.append(ASCII.carriageReturn)
+    output.append(ASCII.newline)
   }
 
   public static func write(_ data: Span<UInt8>, into output: inout [UInt8]) {
     guard !data.isEmpty else { return }
     writeSize(data.count, into: &output)
     output.append(data)
-    output.append(0x0D)
-    output.append(0x0A)
+    output.append(ASCII.carriageReturn)
+    output.append(ASCII.newline)
   }
 
   public static func writeEnd(trailers: HeaderBlock?, into output: inout [UInt8]) {
-    output.append(0x30)
-    output.append(0x0D)
-    output.append(0x0A)
+    output.append(ASCII.zero)
+    output.append(ASCII.carriageReturn)
+    output.append(ASCII.newline)
     if let trailers {
       trailers.write(into: &output)
     } else {
-      output.append(0x0D)
-      output.append(0x0A)
+      output.append(ASCII.carriageReturn)
+      output.append(ASCII.newline)
     }
   }
 }

@@ -129,8 +129,8 @@ extension Range<Int> {
   @inline(__always) func trimmingBlanks(in bytes: Span<UInt8>) -> Range<Int> {
     var low = lowerBound
     var high = upperBound
-    while low < high, bytes[low] == 0x20 || bytes[low] == 0x09 { low += 1 }
-    while high > low, bytes[high - 1] == 0x20 || bytes[high - 1] == 0x09 { high -= 1 }
+    while low < high, bytes[low] == ASCII.space || bytes[low] == ASCII.tab { low += 1 }
+    while high > low, bytes[high - 1] == ASCII.space || bytes[high - 1] == ASCII.tab { high -= 1 }
     return low..<high
   }
 }
@@ -170,7 +170,7 @@ extension Span<UInt8> {
       if marks != 0 { return at &+ marks.trailingZeroBitCount >> 3 }
       at &+= 8
     }
-    while at < count, self[at] > 0x20, self[at] != 0x3A { at &+= 1 }
+    while at < count, self[at] > ASCII.space, self[at] != ASCII.colon { at &+= 1 }
     return at
   }
 
@@ -186,7 +186,7 @@ extension Span<UInt8> {
         continue
       }
       at &+= marks.trailingZeroBitCount >> 3
-      guard text[at] == 0x09 else { return at }
+      guard text[at] == ASCII.tab else { return at }
       at &+= 1
     }
     if last >= start, Self.controls(text.word(at: last)) == 0 { return text.count }

@@ -70,8 +70,8 @@ struct CookieCrumbs: Sendable {
       joined.append(headers.bytes.span.extracting(headers.fields[first].value))
       headers.fields[first].isRemoved = true
     }
-    joined.append(0x3B)
-    joined.append(0x20)
+    joined.append(ASCII.semicolon)
+    joined.append(ASCII.space)
     joined.append(headers.bytes.span.extracting(headers.fields[index].value))
     headers.fields.removeLast()
   }

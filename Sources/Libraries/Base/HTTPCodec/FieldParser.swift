@@ -13,12 +13,12 @@ extension HeaderBlock {
     var at = start
     while true {
       guard at + 1 < end else { throw MessageError(.malformedFieldLine) }
-      if line[at] == 0x0D { return }
+      if line[at] == ASCII.carriageReturn { return }
       guard fields.count < limit else { throw MessageError(.tooManyFields, status: 431) }
       let nameStart = at
       at = line.firstColonOrBlank(from: at)
       guard at < end else { throw MessageError(.malformedFieldLine) }
-      guard line[at] == 0x3A else { throw MessageError(.malformedFieldName) }
+      guard line[at] == ASCII.colon else { throw MessageError(.malformedFieldName) }
       let name = line.extracting(nameStart..<at)
       let (known, hash): (KnownHeader, UInt32)
       if let found = names.find(name, ignoring: 0x20) {
@@ -30,7 +30,9 @@ extension HeaderBlock {
       at += 1
       let rawStart = at
       at = line.firstNonValue(from: at, to: end)
-      guard at + 1 < end, line[at] == 0x0D, line[at + 1] == 0x0A else { throw MessageError(.malformedFieldValue) }
+      guard at + 1 < end, line[at] == ASCII.carriageReturn, line[at + 1] == ASCII.newline else {
+        throw MessageError(.malformedFieldValue)
+      }
       let value = (rawStart..<at).trimmingBlanks(in: line)
       at += 2
       append(HeaderField(line: nameStart..<at, nameLength: name.count, value: value, known: known, hash: hash))
@@ -40,7 +42,7 @@ extension HeaderBlock {
   @inline(__always) private static func checkedHash(of name: Span<UInt8>, allowUnderscores: Bool) throws(MessageError) -> UInt32
   {
     guard let hash = HeaderName.hash(ofToken: name, allowsUppercase: true) else { throw MessageError(.malformedFieldName) }
-    if !allowUnderscores, Bytes.contains(name, 0x5F) { throw MessageError(.underscoreInName) }
+    if !allowUnderscores, Bytes.contains(name, ASCII.underscore) { throw MessageError(.underscoreInName) }
     return hash
   }
 
@@ -55,7 +57,7 @@ extension HeaderBlock {
       case .contentLength:
         if length != nil { throw MessageError(.repeatedContentLength) }
         let digits = span.extracting(field.value)
-        if Bytes.contains(digits, 0x2C) { throw MessageError(.repeatedContentLength) }
+        if Bytes.contains(digits, ASCII.comma) { throw MessageError(.repeatedContentLength) }
         guard let value = Bytes.decimal(digits, max: UInt64(Int64.max)) else { throw MessageError(.malformedContentLength) }
         length = value
       case .transferEncoding:
@@ -75,7 +77,7 @@ extension HeaderBlock {
   /// `chunked` alone is served; a list of known codings that ends in it is 501; everything else is 400.
   private func checkTransferEncoding(_ value: ArraySlice<UInt8>) throws(MessageError) {
     let known = ["gzip", "x-gzip", "deflate", "compress", "x-compress", "identity"]
-    let codings = value.split(separator: 0x2C, omittingEmptySubsequences: false).map { part in
+    let codings = value.split(separator: ASCII.comma, omittingEmptySubsequences: false).map { part in
       let trimmed = (part.startIndex..<part.endIndex).trimmingBlanks(in: bytes.span)
       return bytes[trimmed].map(ASCII.lowercased)
     }
@@ -212,7 +214,7 @@ struct ListElements {
   mutating func next(in bytes: Span<UInt8>) -> Range<Int>? {
     while !rest.isEmpty {
       var comma = rest.lowerBound
-      while comma < rest.upperBound, bytes[comma] != 0x2C { comma += 1 }
+      while comma < rest.upperBound, bytes[comma] != ASCII.comma { comma += 1 }
       let element = (rest.lowerBound..<comma).trimmingBlanks(in: bytes)
       rest = min(comma + 1, rest.upperBound)..<rest.upperBound
       if !element.isEmpty { return element }
@@ -244,7 +246,7 @@ extension Bytes {
   /// `h2c`, `h2`, `h3`, `HTTP/2.0`, `TLS/1.0` and their kin, by the name before the version (RFC 9110 16.7).
   static func isHTTPOrTLS(_ protocolName: Span<UInt8>) -> Bool {
     var end = 0
-    while end < protocolName.count, protocolName[end] != 0x2F { end += 1 }
+    while end < protocolName.count, protocolName[end] != ASCII.slash { end += 1 }
     let name = protocolName.extracting(0..<end)
     return equalIgnoringCase(name, "h2c") || equalIgnoringCase(name, "h2") || equalIgnoringCase(name, "h3")
       || equalIgnoringCase(name, "http") || equalIgnoringCase(name, "https") || equalIgnoringCase(name, "tls")
@@ -261,7 +263,7 @@ extension Bytes {
     var value: UInt64 = 0
     for i in digits.indices {
       guard ASCII.isDigit(digits[i]) else { return nil }
-      value = value &* 10 &+ UInt64(digits[i] &- 0x30)
+      value = value &* 10 &+ UInt64(digits[i] &- ASCII.zero)
     }
     return value <= max ? value : nil
   }

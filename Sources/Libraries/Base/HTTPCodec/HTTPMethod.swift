@@ -15,15 +15,15 @@ public enum HTTPMethod: UInt8, Hashable, Sendable {
       return
     }
     switch bytes[0] {
-    case 0x47 where has("GET"): self = .get
-    case 0x48 where has("HEAD"): self = .head
-    case 0x50 where has("POST"): self = .post
-    case 0x50 where has("PUT"): self = .put
-    case 0x50 where has("PATCH"): self = .patch
-    case 0x44 where has("DELETE"): self = .delete
-    case 0x43 where has("CONNECT"): self = .connect
-    case 0x4F where has("OPTIONS"): self = .options
-    case 0x54 where has("TRACE"): self = .trace
+    case UInt8(ascii: "G") where has("GET"): self = .get
+    case UInt8(ascii: "H") where has("HEAD"): self = .head
+    case UInt8(ascii: "P") where has("POST"): self = .post
+    case UInt8(ascii: "P") where has("PUT"): self = .put
+    case UInt8(ascii: "P") where has("PATCH"): self = .patch
+    case UInt8(ascii: "D") where has("DELETE"): self = .delete
+    case UInt8(ascii: "C") where has("CONNECT"): self = .connect
+    case UInt8(ascii: "O") where has("OPTIONS"): self = .options
+    case UInt8(ascii: "T") where has("TRACE"): self = .trace
     default: self = .other
     }
   }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Finds the end of a head without looking at any byte twice, and refuses bare line ends as soon as they are seen.
 struct HeadScanner: Sendable {
   /// Offset from the head's start up to which bytes were looked at.
@@ -29,16 +31,16 @@ struct HeadScanner: Sendable {
       }
       guard scanned < available else { return nil }
       switch bytes[scanned] {
-      case 0x0D:
+      case ASCII.carriageReturn:
         // A line end cut in two is looked at again when its second half is there.
         guard scanned + 1 < available else { return nil }
-        guard bytes[scanned + 1] == 0x0A else { throw MessageError(.bareCarriageReturnOrLineFeed) }
+        guard bytes[scanned + 1] == ASCII.newline else { throw MessageError(.bareCarriageReturnOrLineFeed) }
         scanned += 2
         if scanned - lineStart == 2 { return scanned }
         lineStart = scanned
         lines += 1
         if lines > limits.fields + 1 { throw MessageError(.tooManyFields, status: 431) }
-      case 0x0A: throw MessageError(.bareCarriageReturnOrLineFeed)
+      case ASCII.newline: throw MessageError(.bareCarriageReturnOrLineFeed)
       default: scanned += 1
       }
     }

@@ -280,7 +280,7 @@ extension [UInt8] {
     var shift = number == 0 ? 0 : (63 - number.leadingZeroBitCount) / 4 * 4
     while shift >= 0 {
       let digit = UInt8(truncatingIfNeeded: number >> UInt64(shift)) & 15
-      append(digit < 10 ? 0x30 + digit : 0x57 + digit)
+      append(digit < 10 ? ASCII.zero + digit : ASCII.lowerA + digit - 10)
       shift -= 4
     }
   }

@@ -110,7 +110,7 @@ public struct HeaderName: Hashable, Sendable {
     guard !bytes.isEmpty, bytes.count <= Int(UInt16.max), bytes.allSatisfy({ ByteClass.has($0, ByteClass.token) }) else {
       return nil
     }
-    prefix = bytes + [0x3A, 0x20]
+    prefix = bytes + [ASCII.colon, ASCII.space]
     hash = Self.hash(bytes.span)
     known = KnownHeaderTable.shared.find(bytes.span, ignoring: 0)?.known ?? .other
   }
@@ -159,7 +159,7 @@ public struct HeaderLine: Hashable, Sendable {
     known = name.known
     hash = name.hash
     nameLength = name.count
-    bytes = name.prefix + value + [0x0D, 0x0A]
+    bytes = name.prefix + value + [ASCII.carriageReturn, ASCII.newline]
   }
 
   public var value: [UInt8] { Array(bytes[(nameLength + 2)..<(bytes.count - 2)]) }

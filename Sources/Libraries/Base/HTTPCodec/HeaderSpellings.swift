@@ -4,7 +4,7 @@ import Primitives
 public enum HeaderSpellings {
   @inline(__always) private static func fold(_ byte: UInt8) -> UInt8 {
     let lower = ASCII.lowercased(byte)
-    return ASCII.isLowerAlphanumeric(lower) ? lower : 0x2D
+    return ASCII.isLowerAlphanumeric(lower) ? lower : ASCII.hyphen
   }
 
   public static func areSame(_ one: Span<UInt8>, _ other: [UInt8]) -> Bool {

@@ -26,7 +26,8 @@ public enum PathNormalization: Hashable, Sendable {
     var at = 0
     while at < path.count {
       let slash =
-        path[at] == 0x25 ? PercentEscape.byte(in: path.span, at: at).flatMap { $0 == 0x2F || $0 == 0x5C ? $0 : nil } : nil
+        path[at] == ASCII.percent
+        ? PercentEscape.byte(in: path.span, at: at).flatMap { $0 == ASCII.slash || $0 == ASCII.backslash ? $0 : nil } : nil
       text.append(slash ?? path[at])
       at += slash == nil ? 1 : 3
     }
@@ -39,7 +40,7 @@ public enum PathNormalization: Hashable, Sendable {
     for i in path.indices {
       let byte = path[i]
       if !ByteClass.has(byte, ByteClass.pathAsIs) { return false }
-      if previous == 0x2F, byte == 0x2E || (merging && byte == 0x2F) { return false }
+      if previous == ASCII.slash, byte == ASCII.dot || (merging && byte == ASCII.slash) { return false }
       previous = byte
     }
     return true
@@ -54,21 +55,21 @@ public enum PathNormalization: Hashable, Sendable {
     var at = 0
     while at < path.count {
       let byte = path[at]
-      if byte == 0x25, let value = PercentEscape.byte(in: path, at: at) {
+      if byte == ASCII.percent, let value = PercentEscape.byte(in: path, at: at) {
         if value == 0 { throw MessageError(.nulInPath) }
         if PercentEscape.isUnreserved(value), text.count > strayPercent + 2 || !completesEscape(value, text, strayPercent) {
           text.append(value)
-        } else if decodingSlashes, value == 0x2F || value == 0x5C {
-          text.append(0x2F)
+        } else if decodingSlashes, value == ASCII.slash || value == ASCII.backslash {
+          text.append(ASCII.slash)
         } else {
           text.append(path.extracting(at..<(at + 3)))
         }
         at += 3
         continue
       }
-      if byte == 0x5C {
-        text.append(0x2F)
-      } else if byte == 0x25 {
+      if byte == ASCII.backslash {
+        text.append(ASCII.slash)
+      } else if byte == ASCII.percent {
         strayPercent = text.count
         text.append(byte)
       } else if ByteClass.has(byte, ByteClass.pathAsIs) {
@@ -93,27 +94,27 @@ public enum PathNormalization: Hashable, Sendable {
     var at = 1
     while at <= path.count {
       var end = at
-      while end < path.count, path[end] != 0x2F { end += 1 }
+      while end < path.count, path[end] != ASCII.slash { end += 1 }
       let isLast = end == path.count
       let segment = path[at..<end]
-      if segment.elementsEqual([0x2E]) {
-        if isLast { output.append(0x2F) }
-      } else if segment.elementsEqual([0x2E, 0x2E]) {
-        while let byte = output.popLast(), byte != 0x2F {}
-        if isLast { output.append(0x2F) }
+      if segment.elementsEqual([ASCII.dot]) {
+        if isLast { output.append(ASCII.slash) }
+      } else if segment.elementsEqual([ASCII.dot, ASCII.dot]) {
+        while let byte = output.popLast(), byte != ASCII.slash {}
+        if isLast { output.append(ASCII.slash) }
       } else {
-        output.append(0x2F)
+        output.append(ASCII.slash)
         output.append(contentsOf: segment)
       }
       at = end + 1
     }
-    return output.isEmpty ? [0x2F] : output
+    return output.isEmpty ? [ASCII.slash] : output
   }
 
   static func mergeSlashes(_ path: [UInt8]) -> [UInt8] {
     var output: [UInt8] = []
     output.reserveCapacity(path.count)
-    for byte in path where byte != 0x2F || output.last != 0x2F { output.append(byte) }
+    for byte in path where byte != ASCII.slash || output.last != ASCII.slash { output.append(byte) }
     return output
   }
 }

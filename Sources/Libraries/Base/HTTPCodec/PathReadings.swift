@@ -21,7 +21,7 @@ public struct PathReadings: Sendable {
     var due = [path]
     var bytes = 0
     while let next = due.popLast() {
-      climbs = climbs || next.split(separator: 0x2F).contains { $0.elementsEqual([0x2E, 0x2E]) }
+      climbs = climbs || next.split(separator: ASCII.slash).contains { $0.elementsEqual([ASCII.dot, ASCII.dot]) }
       for reading in Self.steps(from: next) where known.insert(reading).inserted {
         bytes += reading.count
         guard paths.count < Self.countMax, bytes <= Self.bytesMax else {
@@ -40,17 +40,18 @@ public struct PathReadings: Sendable {
     var previous: UInt8 = 0
     for index in path.indices {
       let byte = path[index]
-      if !ByteClass.has(byte, ByteClass.pathAsIs) || byte == 0x3B { return false }
-      if previous == 0x2F, byte == 0x2E || byte == 0x2F { return false }
+      if !ByteClass.has(byte, ByteClass.pathAsIs) || byte == ASCII.semicolon { return false }
+      if previous == ASCII.slash, byte == ASCII.dot || byte == ASCII.slash { return false }
       previous = byte
     }
     return true
   }
 
   private static func steps(from path: [UInt8]) -> [[UInt8]] {
-    guard path.first == 0x2F else { return [] }
+    guard path.first == ASCII.slash else { return [] }
     return [
-      decodingAllButSlashes(path), PathNormalization.unescapingSlashes(path), path.map { $0 == 0x5C ? 0x2F : $0 },
+      decodingAllButSlashes(path), PathNormalization.unescapingSlashes(path),
+      path.map { $0 == ASCII.backslash ? ASCII.slash : $0 },
       withoutParameters(path), PathNormalization.mergeSlashes(path), PathNormalization.resolveDotSegments(path),
       withoutAuthority(path),
     ]
@@ -63,8 +64,8 @@ public struct PathReadings: Sendable {
     while at < path.count {
       let escaped = PercentEscape.byte(in: path.span, at: at)
       let byte = escaped ?? path[at]
-      let isSlash = byte == 0x2F || byte == 0x5C
-      if isSlash ? escaped == nil : byte == 0x25 || ByteClass.has(byte, ByteClass.pathAsIs) {
+      let isSlash = byte == ASCII.slash || byte == ASCII.backslash
+      if isSlash ? escaped == nil : byte == ASCII.percent || ByteClass.has(byte, ByteClass.pathAsIs) {
         text.append(byte)
       } else {
         PercentEscape.append(byte, to: &text)
@@ -78,14 +79,15 @@ public struct PathReadings: Sendable {
   private static func withoutParameters(_ path: [UInt8]) -> [UInt8] {
     var isParameter = false
     return path.filter { byte in
-      isParameter = byte == 0x3B || isParameter && byte != 0x2F
+      isParameter = byte == ASCII.semicolon || isParameter && byte != ASCII.slash
       return !isParameter
     }
   }
 
   /// A parser of URLs takes the first segment of `//a/b` for a host.
   private static func withoutAuthority(_ path: [UInt8]) -> [UInt8] {
-    guard path.starts(with: [0x2F, 0x2F]), let slash = path.dropFirst(2).firstIndex(of: 0x2F), slash > 2 else { return path }
+    guard path.starts(with: [ASCII.slash, ASCII.slash]), let slash = path.dropFirst(2).firstIndex(of: ASCII.slash), slash > 2
+    else { return path }
     return Array(path[slash...])
   }
 }

@@ -13,7 +13,7 @@ extension HeaderBlock {
     for (index, field) in fields.enumerated() {
       let name = span.extracting(field.name)
       guard Self.hasCapitals(name), list.count + 1 + name.count <= limit, !isNamed(before: index, span) else { continue }
-      if !list.isEmpty { list.append(0x2C) }
+      if !list.isEmpty { list.append(ASCII.comma) }
       list.append(name)
     }
     return list
@@ -59,7 +59,7 @@ extension HeaderBlock {
   }
 
   private static func hasCapitals(_ name: Span<UInt8>) -> Bool {
-    for i in name.indices where name[i] >= 0x41 && name[i] <= 0x5A { return true }
+    for i in name.indices where name[i] >= ASCII.upperA && name[i] <= ASCII.upperZ { return true }
     return false
   }
 }

@@ -134,16 +134,16 @@ public struct RequestFields: Sendable {
     let text = head.headers.bytes
     let bytes = text.span
     for i in path {
-      if bytes[i] == 0x23 { throw MessageError(.fragmentInTarget) }
-      guard bytes[i] > 0x20, bytes[i] != 0x7F else { throw MessageError(.malformedPseudoHeader) }
+      if bytes[i] == ASCII.hash { throw MessageError(.fragmentInTarget) }
+      guard bytes[i] > ASCII.space, bytes[i] != ASCII.delete else { throw MessageError(.malformedPseudoHeader) }
     }
-    if bytes[path.lowerBound] == 0x2A {
+    if bytes[path.lowerBound] == ASCII.asterisk {
       guard path.count == 1, head.method == .options else { throw MessageError(.malformedPseudoHeader) }
       head.form = .asterisk
       head.path = path
       head.target = path
     } else {
-      guard bytes[path.lowerBound] == 0x2F else { throw MessageError(.malformedPseudoHeader) }
+      guard bytes[path.lowerBound] == ASCII.slash else { throw MessageError(.malformedPseudoHeader) }
       head.form = .origin
       try parser.setPath(path, &head)
     }

@@ -39,13 +39,13 @@ public struct RequestHead: Sendable {
   /// Replaces path and query. False, and no change, when the bytes cannot stand in a request line.
   @discardableResult
   public mutating func setTarget(path newPath: [UInt8], query newQuery: [UInt8]?) -> Bool {
-    guard newPath.first == 0x2F, Self.isTarget(newPath.span), newQuery.map({ Self.isTarget($0.span) }) ?? true else {
+    guard newPath.first == ASCII.slash, Self.isTarget(newPath.span), newQuery.map({ Self.isTarget($0.span) }) ?? true else {
       return false
     }
     path = headers.append(newPath.span)
     query = nil
     if let newQuery {
-      _ = headers.append([0x3F].span)
+      _ = headers.append([ASCII.questionMark].span)
       query = headers.append(newQuery.span)
     }
     target = path.lowerBound..<(query?.upperBound ?? path.upperBound)
@@ -93,7 +93,7 @@ public struct RequestHead: Sendable {
       output in
       let span = headers.bytes.span
       output.write(span.extracting(methodName))
-      output.write(0x20)
+      output.write(ASCII.space)
       output.write(span.extracting(target))
       output.write(" HTTP/1.1\r\n")
       if !headers.contains(.host) {

@@ -46,13 +46,13 @@ public struct RequestParser: Sendable {
   /// RFC 9112 2.2 lets a server skip one empty line before a request line; a second one is refused as a request line.
   private mutating func skipBlankLine(_ bytes: Span<UInt8>, _ start: Int) throws(MessageError) -> Bool {
     guard start < bytes.count else { return false }
-    guard bytes[start] == 0x0D else {
+    guard bytes[start] == ASCII.carriageReturn else {
       guard ByteClass.has(bytes[start], ByteClass.token) else { throw MessageError(.malformedStartLine) }
       blankBytes = 1
       return true
     }
     guard start + 1 < bytes.count else { return false }
-    guard bytes[start + 1] == 0x0A else { throw MessageError(.bareCarriageReturnOrLineFeed) }
+    guard bytes[start + 1] == ASCII.newline else { throw MessageError(.bareCarriageReturnOrLineFeed) }
     blankBytes = 2
     return true
   }
@@ -81,7 +81,7 @@ public struct RequestParser: Sendable {
   }
 
   func dropUnderscores(_ head: inout RequestHead) {
-    if options.underscores == .drop { head.headers.removeAll { _, name in Bytes.contains(name, 0x5F) } }
+    if options.underscores == .drop { head.headers.removeAll { _, name in Bytes.contains(name, ASCII.underscore) } }
   }
 
   private struct StartLine {
@@ -96,18 +96,20 @@ public struct RequestParser: Sendable {
     let bytes = text.span
     var at = 0
     while at < bytes.count, ByteClass.has(bytes[at], ByteClass.token) { at += 1 }
-    guard at > 0, at <= 32, at < bytes.count, bytes[at] == 0x20 else { throw MessageError(.malformedStartLine) }
+    guard at > 0, at <= 32, at < bytes.count, bytes[at] == ASCII.space else { throw MessageError(.malformedStartLine) }
     head.methodName = 0..<at
     head.method = HTTPMethod(bytes.extracting(0..<at))
     at += 1
     let targetStart = at
     while at < bytes.count, ByteClass.has(bytes[at], ByteClass.target) { at += 1 }
     guard at < bytes.count else { throw MessageError(.malformedStartLine) }
-    if bytes[at] == 0x23 { throw MessageError(.fragmentInTarget) }
-    guard at > targetStart, bytes[at] == 0x20 else { throw MessageError(.malformedStartLine) }
+    if bytes[at] == ASCII.hash { throw MessageError(.fragmentInTarget) }
+    guard at > targetStart, bytes[at] == ASCII.space else { throw MessageError(.malformedStartLine) }
     let target = targetStart..<at
     at += 1
-    guard at + 10 <= bytes.count, bytes[at + 8] == 0x0D, bytes[at + 9] == 0x0A else { throw MessageError(.malformedStartLine) }
+    guard at + 10 <= bytes.count, bytes[at + 8] == ASCII.carriageReturn, bytes[at + 9] == ASCII.newline else {
+      throw MessageError(.malformedStartLine)
+    }
     return StartLine(target: target, version: at..<(at + 8), end: at + 10)
   }
 
@@ -136,9 +138,10 @@ public struct RequestParser: Sendable {
 
 /// `HTTP/d.d`, or nil.
 func httpVersion(_ bytes: Span<UInt8>) -> (UInt8, UInt8)? {
-  guard bytes.count == 8, bytes[0] == 0x48, bytes[1] == 0x54, bytes[2] == 0x54, bytes[3] == 0x50, bytes[4] == 0x2F,
-    ASCII.isDigit(bytes[5]), bytes[6] == 0x2E,
+  guard bytes.count == 8, bytes[0] == UInt8(ascii: "H"), bytes[1] == UInt8(ascii: "T"), bytes[2] == UInt8(ascii: "T"),
+    bytes[3] == UInt8(ascii: "P"), bytes[4] == ASCII.slash,
+    ASCII.isDigit(bytes[5]), bytes[6] == ASCII.dot,
     ASCII.isDigit(bytes[7])
   else { return nil }
-  return (bytes[5] - 0x30, bytes[7] - 0x30)
+  return (bytes[5] - ASCII.zero, bytes[7] - ASCII.zero)
 }

@@ -8,18 +8,20 @@ extension RequestParser {
     head.setScheme(secure: false)
     let first = head.headers.bytes[raw.lowerBound]
     // In origin-form the field is checked when it becomes the authority.
-    if let host, first != 0x2F || head.method == .connect { _ = try AuthorityParts(head.headers.bytes.span.extracting(host)) }
+    if let host, first != ASCII.slash || head.method == .connect {
+      _ = try AuthorityParts(head.headers.bytes.span.extracting(host))
+    }
     if head.method == .connect {
       head.form = .authority
       head.path = raw.lowerBound..<raw.lowerBound
       head.target = raw
       try setAuthority(raw, from: &head, isHostField: false)
       guard head.port != nil else { throw MessageError(.malformedTarget) }
-    } else if first == 0x2F {
+    } else if first == ASCII.slash {
       head.form = .origin
       try setPath(raw, &head)
       try setAuthority(ofHostField: host, &head)
-    } else if first == 0x2A {
+    } else if first == ASCII.asterisk {
       guard raw.count == 1, head.method == .options else { throw MessageError(.malformedTarget) }
       head.form = .asterisk
       head.path = raw
@@ -65,21 +67,21 @@ extension RequestParser {
     }
     let start = raw.lowerBound + schemeLength + 3
     var end = start
-    while end < raw.upperBound, bytes[end] != 0x2F, bytes[end] != 0x3F { end += 1 }
+    while end < raw.upperBound, bytes[end] != ASCII.slash, bytes[end] != ASCII.questionMark { end += 1 }
     return (schemeLength == 5, start..<end)
   }
 
   private func parseAbsolute(_ raw: Range<Int>, _ head: inout RequestHead) throws(MessageError) {
     let (isSecure, authority) = try splitAbsolute(raw, in: head.headers.bytes.span)
     let end = authority.upperBound
-    let hasPath = end < raw.upperBound && head.headers.bytes[end] == 0x2F
+    let hasPath = end < raw.upperBound && head.headers.bytes[end] == ASCII.slash
     head.form = .absolute
     head.setScheme(secure: isSecure)
     if hasPath {
       try setPath(end..<raw.upperBound, &head)
     } else {
       let query = end < raw.upperBound ? Array(head.headers.bytes[(end + 1)..<raw.upperBound]) : nil
-      guard head.setTarget(path: [0x2F], query: query) else { throw MessageError(.malformedTarget) }
+      guard head.setTarget(path: [ASCII.slash], query: query) else { throw MessageError(.malformedTarget) }
     }
     try setAuthority(authority, from: &head, isHostField: false)
   }
@@ -88,7 +90,7 @@ extension RequestParser {
     let received = head.headers.bytes
     let bytes = received.span
     var end = raw.lowerBound
-    while end < raw.upperBound, bytes[end] != 0x3F { end += 1 }
+    while end < raw.upperBound, bytes[end] != ASCII.questionMark { end += 1 }
     let rawPath = raw.lowerBound..<end
     if let canonical = try options.normalization.canonical(bytes.extracting(rawPath)) {
       let query = end < raw.upperBound ? Array(head.headers.bytes[(end + 1)..<raw.upperBound]) : nil
@@ -111,7 +113,7 @@ extension RequestParser {
       canonical.reserveCapacity(raw.count)
       for i in parts.host { canonical.append(ASCII.lowercased(head.headers.bytes[raw.lowerBound + i])) }
       if let port = parts.port {
-        canonical.append(0x3A)
+        canonical.append(ASCII.colon)
         canonical.appendDecimal(UInt64(port))
       }
       head.authority = head.headers.append(canonical.span)

@@ -39,7 +39,7 @@ public struct ResponseHead: Sendable {
     output.append(atMost: reason.count + fixedBytesMax + headers.writtenBytesMax) { output in
       output.write("HTTP/1.1 ")
       output.write(decimal: UInt64(status))
-      output.write(0x20)
+      output.write(ASCII.space)
       output.write(headers.bytes.span.extracting(reason))
       output.write("\r\n")
       if chunked {
@@ -73,7 +73,7 @@ public struct ResponseParser: Sendable {
     into head: inout ResponseHead
   ) throws(MessageError) -> Int? {
     guard start >= 0, start < bytes.count else { return nil }
-    guard bytes[start] == 0x48 else { throw MessageError(.malformedStatusLine, status: 502) }
+    guard bytes[start] == UInt8(ascii: "H") else { throw MessageError(.malformedStatusLine, status: 502) }
     guard let length = try scanner.end(of: bytes, from: start, limits: limits) else { return nil }
     scanner.reset()
     head.headers.removeAll()
@@ -91,7 +91,7 @@ public struct ResponseParser: Sendable {
     let text = head.headers.bytes
     let bytes = text.span
     let malformed = MessageError(.malformedStatusLine, status: 502)
-    guard bytes.count >= 14, bytes[8] == 0x20, let version = httpVersion(bytes.extracting(0..<8)),
+    guard bytes.count >= 14, bytes[8] == ASCII.space, let version = httpVersion(bytes.extracting(0..<8)),
       version.0 == 1
     else {
       throw malformed
@@ -99,14 +99,14 @@ public struct ResponseParser: Sendable {
     var status = 0
     for i in 9..<12 {
       guard ASCII.isDigit(bytes[i]) else { throw malformed }
-      status = status * 10 + Int(bytes[i] - 0x30)
+      status = status * 10 + Int(bytes[i] - ASCII.zero)
     }
     guard status >= 100 else { throw malformed }
     var at = 12
-    if bytes[at] == 0x20 { at += 1 } else if bytes[at] != 0x0D { throw malformed }
+    if bytes[at] == ASCII.space { at += 1 } else if bytes[at] != ASCII.carriageReturn { throw malformed }
     let reasonStart = at
     at = bytes.firstNonValue(from: at, to: bytes.count)
-    guard at + 1 < bytes.count, bytes[at] == 0x0D, bytes[at + 1] == 0x0A else { throw malformed }
+    guard at + 1 < bytes.count, bytes[at] == ASCII.carriageReturn, bytes[at + 1] == ASCII.newline else { throw malformed }
     head.version = version.1 == 0 ? .http10 : .http11
     head.status = status
     head.reason = reasonStart..<at

@@ -34,7 +34,7 @@ public struct HTTPRequest: Hashable, Sendable {
     let target = path + (query.map { "?" + $0 } ?? "")
     let isClean =
       (method.utf8.isEmpty ? false : Bytes.isToken(Array(method.utf8).span))
-      && target.utf8.first == 0x2F && target.utf8.allSatisfy { ByteClass.has($0, ByteClass.target) }
+      && target.utf8.first == ASCII.slash && target.utf8.allSatisfy { ByteClass.has($0, ByteClass.target) }
     guard isClean, HeaderBlock.isFieldValue(Array(authority.utf8).span) else { return nil }
     var output = Array("\(method) \(target) HTTP/1.1\r\nhost: \(authority)\r\n".utf8)
     guard headers.write(into: &output) else { return nil }

@@ -16,8 +16,8 @@ private struct LegacyHead: Sendable {
     while scanned < bytes.count {
       scanned += 1
       guard scanned <= limits.headBytes else { throw MessageError(.headTooLarge, status: 502) }
-      guard bytes[scanned - 1] == 0x0A else { continue }
-      let end = scanned - used >= 2 && bytes[scanned - 2] == 0x0D ? scanned - 2 : scanned - 1
+      guard bytes[scanned - 1] == ASCII.newline else { continue }
+      let end = scanned - used >= 2 && bytes[scanned - 2] == ASCII.carriageReturn ? scanned - 2 : scanned - 1
       let line = used..<end
       used = scanned
       append(line, of: bytes)
@@ -29,13 +29,13 @@ private struct LegacyHead: Sendable {
   private mutating func append(_ line: Range<Int>, of bytes: Span<UInt8>) {
     if line.lowerBound == 0 || line.isEmpty {
       repaired.append(bytes.extracting(line))
-    } else if bytes[line.lowerBound] == 0x20 || bytes[line.lowerBound] == 0x09 {
+    } else if bytes[line.lowerBound] == ASCII.space || bytes[line.lowerBound] == ASCII.tab {
       repaired.removeLast(2)
-      repaired.append(0x20)
+      repaired.append(ASCII.space)
       repaired.append(bytes.extracting(line.trimmingBlanks(in: bytes)))
     } else {
       var colon = line.lowerBound
-      while colon < line.upperBound, bytes[colon] != 0x3A { colon += 1 }
+      while colon < line.upperBound, bytes[colon] != ASCII.colon { colon += 1 }
       repaired.append(bytes.extracting((line.lowerBound..<colon).trimmingBlanks(in: bytes)))
       repaired.append(bytes.extracting(colon..<line.upperBound))
     }

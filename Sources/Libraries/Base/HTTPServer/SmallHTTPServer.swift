@@ -160,7 +160,7 @@ public final class HTTPExchange: Sendable {
       if part.isEmpty { continue }
       if takesChunks { ChunkedEncoder.writeSize(part.count, into: &framing) }
       guard await isWritten([framing, part]) else { return }
-      framing = takesChunks ? [0x0D, 0x0A] : []
+      framing = takesChunks ? [ASCII.carriageReturn, ASCII.newline] : []
     }
     if wantsBody, takesChunks { ChunkedEncoder.writeEnd(trailers: nil, into: &framing) }
     connection.loop.post { [connection, framing] in connection.value.finish(framing) }
@@ -184,7 +184,7 @@ public final class HTTPExchange: Sendable {
   }
 
   public func send(_ line: [UInt8]) {
-    connection.loop.post { [connection] in connection.value.send(line + [0x0A]) }
+    connection.loop.post { [connection] in connection.value.send(line + [ASCII.newline]) }
   }
 
   /// Closes a client that has left more than `backlogMax` bytes unread.

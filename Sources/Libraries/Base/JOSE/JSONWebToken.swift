@@ -21,7 +21,7 @@ public struct JSONWebToken: Sendable {
   static let limits = JSONValue.Limits(bytes: 1 << 16, depth: 16, values: 4_096)
 
   public init(parsing text: [UInt8]) throws(TokenError) {
-    let parts = text.split(separator: 0x2E, omittingEmptySubsequences: false)
+    let parts = text.split(separator: ASCII.dot, omittingEmptySubsequences: false)
     guard parts.count == 3, !parts.contains(where: \.isEmpty) else { throw .form }
     guard let headerText = Self.decoded(parts[0]) else { throw .headerForm }
     // What must be understood, and is not, must not be passed over (RFC 7515 4.1.11).
@@ -48,7 +48,7 @@ public struct JSONWebToken: Sendable {
   /// RFC 7515 2 forbids padding, but AWS's load balancers send it, and Envoy accepts it.
   private static func decoded(_ part: ArraySlice<UInt8>) -> [UInt8]? {
     var digits = part
-    if part.count % 4 == 0 { for _ in 0..<2 where digits.last == 0x3D { digits.removeLast() } }
+    if part.count % 4 == 0 { for _ in 0..<2 where digits.last == ASCII.equals { digits.removeLast() } }
     return Base64.decode(digits.span, .url)
   }
 

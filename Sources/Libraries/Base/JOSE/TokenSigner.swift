@@ -41,8 +41,8 @@ public final class TokenSigner: @unchecked Sendable {
       "alg": .string(algorithm.rawValue), "kid": .string(keyID), "typ": .string("JWT"),
     ])
     let signed: [UInt8] =
-      Base64.encode(header.text.span, .url) + [0x2E] + Base64.encode(JSONValue.object(claims).text.span, .url)
-    return signature(of: signed).map { signed + [0x2E] + Base64.encode($0.span, .url) }
+      Base64.encode(header.text.span, .url) + [ASCII.dot] + Base64.encode(JSONValue.object(claims).text.span, .url)
+    return signature(of: signed).map { signed + [ASCII.dot] + Base64.encode($0.span, .url) }
   }
 
   private func signature(of message: [UInt8]) -> [UInt8]? {

@@ -1,7 +1,7 @@
 /// Addresses as they are shown and compared.
 extension AddressForm {
   /// Whether a host is an IPv6 address, and not an IPv4 address, a name or a `unix://` path. It is not validated.
-  public static func isIPv6(_ host: String) -> Bool { host.utf8.contains(0x3A) && !host.utf8.contains(0x2F) }
+  public static func isIPv6(_ host: String) -> Bool { host.utf8.contains(ASCII.colon) && !host.utf8.contains(ASCII.slash) }
 
   /// `192.0.2.7:80`, `reviews:80` or `[2001:db8::7]:80` (RFC 3986 3.2.2).
   public static func hostPort(_ host: String, _ port: some BinaryInteger) -> String {

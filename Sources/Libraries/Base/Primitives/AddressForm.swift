@@ -21,12 +21,12 @@ public enum AddressForm {
     bytes.reserveCapacity(4)
     var octet: Int?
     for byte in text.utf8 {
-      if byte == 0x2E, let whole = octet, bytes.count < 3 {
+      if byte == ASCII.dot, let whole = octet, bytes.count < 3 {
         bytes.append(UInt8(whole))
         octet = nil
         continue
       }
-      let value = (octet ?? 0) * 10 + Int(byte) - 0x30
+      let value = (octet ?? 0) * 10 + Int(byte) - Int(ASCII.zero)
       // No digit follows a leading zero: some programs read that as octal.
       guard ASCII.isDigit(byte), octet != 0, value <= 255 else { return nil }
       octet = value
@@ -38,7 +38,7 @@ public enum AddressForm {
 
   /// RFC 4291 text forms, an embedded IPv4 tail included.
   private static func ipv6(_ text: String) -> [UInt8]? {
-    guard text.utf8.count <= 45, text.utf8.contains(0x3A) else { return nil }
+    guard text.utf8.count <= 45, text.utf8.contains(ASCII.colon) else { return nil }
     let halves = splitAtDoubleColon(text)
     guard let head = groups(halves.head, allowsIPv4: halves.tail == nil) else { return nil }
     guard let tailText = halves.tail else { return head.count == 16 ? head : nil }
@@ -49,7 +49,7 @@ public enum AddressForm {
   private static func splitAtDoubleColon(_ text: String) -> (head: Substring, tail: Substring?) {
     var previousWasColon = false
     for index in text.utf8.indices {
-      let isColon = text.utf8[index] == 0x3A
+      let isColon = text.utf8[index] == ASCII.colon
       if isColon && previousWasColon {
         let end = text.utf8.index(before: index)
         return (text[..<end], text[text.utf8.index(after: index)...])
@@ -64,7 +64,7 @@ public enum AddressForm {
     var bytes: [UInt8] = []
     let parts = text.split(separator: ":", omittingEmptySubsequences: false)
     for (index, part) in parts.enumerated() {
-      if allowsIPv4, index == parts.count - 1, part.utf8.contains(0x2E) {
+      if allowsIPv4, index == parts.count - 1, part.utf8.contains(ASCII.dot) {
         guard let tail = ipv4(part) else { return nil }
         bytes += tail
         continue

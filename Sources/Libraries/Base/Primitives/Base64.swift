@@ -12,7 +12,7 @@ public enum Base64 {
     var digits = text.count
     if alphabet == .standard {
       guard digits % 4 == 0 else { return nil }
-      for _ in 0..<2 where digits > 0 && text[digits - 1] == 0x3D { digits -= 1 }
+      for _ in 0..<2 where digits > 0 && text[digits - 1] == ASCII.equals { digits -= 1 }
     }
     guard digits % 4 != 1 else { return nil }
     var result: [UInt8] = []
@@ -38,8 +38,8 @@ public enum Base64 {
 
   /// Either alphabet, with or without padding: issuers publish the numbers of their keys in all four forms.
   public static func decode(anyForm text: String) -> [UInt8]? {
-    var digits: [UInt8] = text.utf8.map { $0 == 0x2D ? 0x2B : $0 == 0x5F ? 0x2F : $0 }
-    while digits.count % 4 != 0 { digits.append(0x3D) }
+    var digits: [UInt8] = text.utf8.map { $0 == ASCII.hyphen ? ASCII.plus : $0 == ASCII.underscore ? ASCII.slash : $0 }
+    while digits.count % 4 != 0 { digits.append(ASCII.equals) }
     return decode(digits.span)
   }
 
@@ -58,7 +58,7 @@ public enum Base64 {
       }
     }
     if bits > 0 { result.append(digits[Int(buffer << UInt32(6 - bits) & 0x3F)]) }
-    if alphabet == .standard { while result.count % 4 != 0 { result.append(0x3D) } }
+    if alphabet == .standard { while result.count % 4 != 0 { result.append(ASCII.equals) } }
     return result
   }
 
@@ -72,11 +72,11 @@ public enum Base64 {
 
   private static func value(_ byte: UInt8, _ alphabet: Alphabet) -> UInt8? {
     switch byte {
-    case 0x41...0x5A: byte - 0x41
-    case 0x61...0x7A: byte - 0x61 + 26
-    case 0x30...0x39: byte - 0x30 + 52
-    case 0x2B where alphabet == .standard, 0x2D where alphabet == .url: 62
-    case 0x2F where alphabet == .standard, 0x5F where alphabet == .url: 63
+    case ASCII.upperA...ASCII.upperZ: byte - ASCII.upperA
+    case ASCII.lowerA...ASCII.lowerZ: byte - ASCII.lowerA + 26
+    case ASCII.zero...ASCII.nine: byte - ASCII.zero + 52
+    case ASCII.plus where alphabet == .standard, ASCII.hyphen where alphabet == .url: 62
+    case ASCII.slash where alphabet == .standard, ASCII.underscore where alphabet == .url: 63
     default: nil
     }
   }

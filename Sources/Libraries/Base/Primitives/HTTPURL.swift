@@ -29,7 +29,7 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
       throw NameError("'\(text.prefix(80))' is not an \(onlySecure ? "https" : "http or https") URL")
     }
     let after = rest.dropFirst(3)
-    let authority = after.utf8.prefix { $0 != 0x2F && $0 != 0x3F && $0 != 0x23 }
+    let authority = after.utf8.prefix { $0 != ASCII.slash && $0 != ASCII.questionMark && $0 != ASCII.hash }
     (host, isAddress, port) = try Self.authority(Substring(authority), defaultPort: isSecure ? 443 : 80)
     target = try Self.target(String(after[authority.endIndex...]))
   }
@@ -84,7 +84,7 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
 
   /// As in a request's `host`.
   public var authority: String {
-    let name = isAddress && host.utf8.contains(0x3A) ? "[\(host)]" : host
+    let name = isAddress && host.utf8.contains(ASCII.colon) ? "[\(host)]" : host
     return port == (isSecure ? 443 : 80) ? name : "\(name):\(port)"
   }
 
@@ -103,7 +103,7 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
       if isEscape || isTargetByte(byte) {
         text.append(byte)
       } else {
-        text += [0x25] + Array(hexString([byte]).utf8)
+        text += [ASCII.percent] + Array(hexString([byte]).utf8)
       }
     }
     return String(decoding: text, as: UTF8.self)
@@ -114,12 +114,12 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   private static func authority(
     _ text: Substring, defaultPort: UInt16
   ) throws(NameError) -> (host: String, isAddress: Bool, port: UInt16) {
-    guard !text.utf8.contains(0x40) else { throw NameError("a URL with a user or a password: leave them out") }
+    guard !text.utf8.contains(ASCII.at) else { throw NameError("a URL with a user or a password: leave them out") }
     var name = text
     var port = defaultPort
-    let colon = text.utf8.lastIndex(of: 0x3A)
+    let colon = text.utf8.lastIndex(of: ASCII.colon)
     // Colons within brackets are an address's own.
-    if let colon, !text.utf8[colon...].contains(0x5D) {
+    if let colon, !text.utf8[colon...].contains(ASCII.rightBracket) {
       guard let number = parseDecimal(text.utf8[text.utf8.index(after: colon)...], max: 65_535), number > 0 else {
         throw NameError("'\(text[colon...].prefix(20))' is not a port")
       }
@@ -127,15 +127,16 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
       port = UInt16(truncatingIfNeeded: number)
     }
     guard !name.isEmpty else { throw NameError("a URL without a host") }
-    if name.utf8.first == 0x5B {
+    if name.utf8.first == ASCII.leftBracket {
       let inner = name.dropFirst().dropLast()
-      guard name.utf8.last == 0x5D, inner.utf8.contains(0x3A), AddressForm.parse(String(inner)) != nil else {
+      guard name.utf8.last == ASCII.rightBracket, inner.utf8.contains(ASCII.colon), AddressForm.parse(String(inner)) != nil
+      else {
         throw NameError("'\(name.prefix(80))' is not an IPv6 address in brackets")
       }
       return (lowercased(inner), true, port)
     }
     let host = lowercased(name)
-    if AddressForm.parse(host) != nil, !host.utf8.contains(0x3A) { return (host, true, port) }
+    if AddressForm.parse(host) != nil, !host.utf8.contains(ASCII.colon) { return (host, true, port) }
     guard isName(host) else { throw NameError("'\(name.prefix(80))' is neither a host name nor an IP address") }
     return (host, false, port)
   }
@@ -147,10 +148,10 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// Labels of letters, digits, hyphens and underscores. What ends in a number can only be an address, written another way.
   private static func isName(_ host: String) -> Bool {
     guard host.utf8.count <= hostBytesMax else { return false }
-    let labels = host.utf8.split(separator: 0x2E, omittingEmptySubsequences: false)
+    let labels = host.utf8.split(separator: ASCII.dot, omittingEmptySubsequences: false)
     let isLabel = { (label: Substring.UTF8View) in
-      (1...DNSLabel.bytesMax).contains(label.count) && label.first != 0x2D && label.last != 0x2D
-        && label.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == 0x2D || $0 == 0x5F }
+      (1...DNSLabel.bytesMax).contains(label.count) && label.first != ASCII.hyphen && label.last != ASCII.hyphen
+        && label.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.underscore }
     }
     return labels.allSatisfy(isLabel) && !(labels.last?.allSatisfy(ASCII.isDigit) ?? true)
   }
@@ -160,8 +161,8 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
     let bytes = Array(text.utf8)
     for (index, byte) in bytes.enumerated() {
       switch byte {
-      case 0x23: throw NameError("a URL with a fragment ('#'), which no server is sent: leave it out")
-      case 0x25:
+      case ASCII.hash: throw NameError("a URL with a fragment ('#'), which no server is sent: leave it out")
+      case ASCII.percent:
         guard PercentEscape.byte(in: bytes.span, at: index) != nil else {
           throw NameError("a '%' in a URL without two hexadecimal digits after it")
         }
@@ -171,12 +172,14 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
         }
       }
     }
-    return text.utf8.first == 0x2F ? text : "/" + text
+    return text.utf8.first == ASCII.slash ? text : "/" + text
   }
 
   private static func isTargetByte(_ byte: UInt8) -> Bool {
     switch byte {
-    case 0x21, 0x24, 0x26...0x3B, 0x3D, 0x3F...0x5A, 0x5F, 0x61...0x7A, 0x7E: true
+    case ASCII.exclamationMark, ASCII.dollar, ASCII.ampersand...ASCII.semicolon, ASCII.equals,
+      ASCII.questionMark...ASCII.upperZ, ASCII.underscore, ASCII.lowerA...ASCII.lowerZ, ASCII.tilde:
+      true
     default: false
     }
   }

@@ -39,12 +39,12 @@ public struct JSONReader {
     offset = position
     switch place {
     case .value: return try value()
-    case .firstItem: return following == 0x5D ? end() : try value()
-    case .firstName: return following == 0x7D ? end() : try name()
+    case .firstItem: return following == ASCII.rightBracket ? end() : try value()
+    case .firstName: return following == ASCII.rightBrace ? end() : try name()
     case .afterValue:
       guard let isObject = isObject.last else { return nil }
-      if following == (isObject ? 0x7D : 0x5D) { return end() }
-      guard following == 0x2C else { throw problem(isObject ? "',' or '}' is expected" : "',' or ']' is expected") }
+      if following == (isObject ? ASCII.rightBrace : ASCII.rightBracket) { return end() }
+      guard following == ASCII.comma else { throw problem(isObject ? "',' or '}' is expected" : "',' or ']' is expected") }
       position += 1
       skipBlanks()
       offset = position
@@ -93,13 +93,13 @@ public struct JSONReader {
     guard let byte = following else { throw problem("the text ends early") }
     place = .afterValue
     switch byte {
-    case 0x7B: return try begin(isObject: true)
-    case 0x5B: return try begin(isObject: false)
-    case 0x22: return .string(try string())
-    case 0x74: return try word("true", .bool(true))
-    case 0x66: return try word("false", .bool(false))
-    case 0x6E: return try word("null", .null)
-    case 0x2D, 0x30...0x39: return try number()
+    case ASCII.leftBrace: return try begin(isObject: true)
+    case ASCII.leftBracket: return try begin(isObject: false)
+    case ASCII.quote: return .string(try string())
+    case UInt8(ascii: "t"): return try word("true", .bool(true))
+    case ASCII.lowerF: return try word("false", .bool(false))
+    case UInt8(ascii: "n"): return try word("null", .null)
+    case ASCII.hyphen, ASCII.zero...ASCII.nine: return try number()
     default: throw problem("a value is expected")
     }
   }
@@ -120,10 +120,10 @@ public struct JSONReader {
   }
 
   private mutating func name() throws(JSONError) -> Event {
-    guard following == 0x22 else { throw problem("a name in quotes is expected") }
+    guard following == ASCII.quote else { throw problem("a name in quotes is expected") }
     let name = try string()
     skipBlanks()
-    guard following == 0x3A else { throw problem("':' is expected") }
+    guard following == ASCII.colon else { throw problem("':' is expected") }
     position += 1
     place = .value
     return .name(name)
@@ -137,16 +137,16 @@ public struct JSONReader {
 
   /// RFC 8259, section 6.
   private mutating func number() throws(JSONError) -> Event {
-    if following == 0x2D { position += 1 }
+    if following == ASCII.hyphen { position += 1 }
     let whole = digits()
-    guard whole > 0, whole == 1 || bytes[position - whole] != 0x30 else { throw problem("not a number") }
-    if following == 0x2E {
+    guard whole > 0, whole == 1 || bytes[position - whole] != ASCII.zero else { throw problem("not a number") }
+    if following == ASCII.dot {
       position += 1
       guard digits() > 0 else { throw problem("not a number") }
     }
-    if following == 0x65 || following == 0x45 {
+    if following == UInt8(ascii: "e") || following == UInt8(ascii: "E") {
       position += 1
-      if following == 0x2B || following == 0x2D { position += 1 }
+      if following == ASCII.plus || following == ASCII.hyphen { position += 1 }
       guard digits() > 0 else { throw problem("not a number") }
     }
     return .number(String(decoding: bytes[offset..<position], as: UTF8.self))
@@ -164,20 +164,20 @@ public struct JSONReader {
     position += 1
     let start = plainRun()
     // Most strings have no escape, and are taken as they stand.
-    if following == 0x22 {
+    if following == ASCII.quote {
       position += 1
       return String(decoding: bytes[start..<(position - 1)], as: UTF8.self)
     }
     var text = Array(bytes[start..<position])
     while let byte = following {
       switch byte {
-      case 0x22:
+      case ASCII.quote:
         position += 1
         return String(decoding: text, as: UTF8.self)
-      case 0x5C:
+      case ASCII.backslash:
         position += 1
         text += UTF8.encode(try escape()).map(Array.init) ?? []
-      case 0..<0x20: throw problem("a control character in a string")
+      case 0..<ASCII.space: throw problem("a control character in a string")
       default:
         let start = plainRun()
         text += bytes[start..<position]
@@ -189,7 +189,7 @@ public struct JSONReader {
   /// Passes what stands for itself, and returns where it began.
   private mutating func plainRun() -> Int {
     let start = position
-    while let byte = following, byte != 0x22, byte != 0x5C, byte >= 0x20 { position += 1 }
+    while let byte = following, byte != ASCII.quote, byte != ASCII.backslash, byte >= ASCII.space { position += 1 }
     return start
   }
 
@@ -198,11 +198,11 @@ public struct JSONReader {
     position += 1
     switch byte {
     case 0x22, 0x5C, 0x2F: return Unicode.Scalar(byte)
-    case 0x62: return "\u{8}"
-    case 0x66: return "\u{C}"
-    case 0x6E: return "\n"
-    case 0x72: return "\r"
-    case 0x74: return "\t"
+    case UInt8(ascii: "b"): return "\u{8}"
+    case ASCII.lowerF: return "\u{C}"
+    case UInt8(ascii: "n"): return "\n"
+    case UInt8(ascii: "r"): return "\r"
+    case UInt8(ascii: "t"): return "\t"
     case 0x75: return try escapedScalar()
     default: throw problem("an escape that JSON does not have")
     }
@@ -211,9 +211,9 @@ public struct JSONReader {
   private mutating func escapedScalar() throws(JSONError) -> Unicode.Scalar {
     let first = try codeUnit()
     if let scalar = Unicode.Scalar(first) { return scalar }
-    guard (0xD800..<0xDC00).contains(first), following == 0x5C else { throw problem("half of a surrogate pair") }
+    guard (0xD800..<0xDC00).contains(first), following == ASCII.backslash else { throw problem("half of a surrogate pair") }
     position += 1
-    guard following == 0x75 else { throw problem("half of a surrogate pair") }
+    guard following == UInt8(ascii: "u") else { throw problem("half of a surrogate pair") }
     position += 1
     let second = try codeUnit()
     guard (0xDC00..<0xE000).contains(second),
@@ -239,7 +239,9 @@ public struct JSONReader {
   private var following: UInt8? { position < bytes.count ? bytes[position] : nil }
 
   private mutating func skipBlanks() {
-    while let byte = following, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 { position += 1 }
+    while let byte = following,
+      byte == ASCII.space || byte == ASCII.newline || byte == ASCII.carriageReturn || byte == ASCII.tab
+    { position += 1 }
   }
 
   /// An error at what comes next.

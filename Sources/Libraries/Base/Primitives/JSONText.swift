@@ -4,14 +4,14 @@ public enum JSONText {
   ///
   /// - Parameter isForPeople: also escapes characters that reorder text in a terminal; stored text never has those escapes.
   public static func append(_ text: String, to bytes: inout [UInt8], isForPeople: Bool = false) {
-    bytes.append(0x22)
+    bytes.append(ASCII.quote)
     let source = Array(text.utf8)
     // A run of characters that need no escape is copied in one piece.
     var plain = 0
     var index = 0
     while index < source.count {
       let byte = source[index]
-      if byte >= 0x20 && byte < 0x7F && byte != 0x22 && byte != 0x5C {
+      if byte >= ASCII.space && byte < ASCII.delete && byte != ASCII.quote && byte != ASCII.backslash {
         index += 1
         continue
       }
@@ -24,7 +24,7 @@ public enum JSONText {
       index += count
     }
     bytes += source[plain...]
-    bytes.append(0x22)
+    bytes.append(ASCII.quote)
   }
 
   /// The same as a `String`, for JSON that is written by interpolation.

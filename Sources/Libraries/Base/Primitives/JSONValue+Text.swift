@@ -13,21 +13,21 @@ extension JSONValue {
     case .number(let written): bytes += written.utf8
     case .string(let text): JSONText.append(text, to: &bytes)
     case .array(let items):
-      bytes.append(0x5B)
+      bytes.append(ASCII.leftBracket)
       for (index, item) in items.enumerated() {
-        if index > 0 { bytes.append(0x2C) }
+        if index > 0 { bytes.append(ASCII.comma) }
         item.append(to: &bytes)
       }
-      bytes.append(0x5D)
+      bytes.append(ASCII.rightBracket)
     case .object(let members):
-      bytes.append(0x7B)
+      bytes.append(ASCII.leftBrace)
       for (index, member) in members.sorted(by: { $0.key < $1.key }).enumerated() {
-        if index > 0 { bytes.append(0x2C) }
+        if index > 0 { bytes.append(ASCII.comma) }
         JSONText.append(member.key, to: &bytes)
-        bytes.append(0x3A)
+        bytes.append(ASCII.colon)
         member.value.append(to: &bytes)
       }
-      bytes.append(0x7D)
+      bytes.append(ASCII.rightBrace)
     }
   }
 }

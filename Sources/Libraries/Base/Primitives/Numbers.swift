@@ -16,7 +16,7 @@ public func parseDecimal(_ bytes: some Collection<UInt8>, max: UInt64 = .max) ->
   for byte in bytes {
     guard ASCII.isDigit(byte) else { return nil }
     let (product, overflow) = value.multipliedReportingOverflow(by: 10)
-    let (sum, carry) = product.addingReportingOverflow(UInt64(byte - 0x30))
+    let (sum, carry) = product.addingReportingOverflow(UInt64(byte - ASCII.zero))
     if overflow || carry || sum > max { return nil }
     value = sum
   }

@@ -18,10 +18,11 @@ public struct PathRoots: Sendable, Hashable {
 
   /// - Parameter mayBeAbstract: it may be the `@name` of an abstract socket.
   public static func problem(of root: String, mayBeAbstract: Bool) -> String? {
-    guard let parts = components(root), mayBeAbstract || root.utf8.first == 0x2F else {
+    guard let parts = components(root), mayBeAbstract || root.utf8.first == ASCII.slash else {
       return "write an absolute path without '..'" + (mayBeAbstract ? ", or @name for an abstract socket" : "")
     }
-    return parts.contains { $0 != placeholder && $0.contains(0x7B) } ? "write {namespace} alone between two slashes" : nil
+    return parts.contains { $0 != placeholder && $0.contains(ASCII.leftBrace) }
+      ? "write {namespace} alone between two slashes" : nil
   }
 
   /// The path below its narrowest root, by its text alone; nil when it has none.
@@ -35,7 +36,7 @@ public struct PathRoots: Sendable, Hashable {
     }
     guard let count = found?.count else { return nil }
     func text(_ parts: ArraySlice<[UInt8]>) -> String {
-      String(decoding: Array(parts.joined(separator: [0x2F])), as: UTF8.self)
+      String(decoding: Array(parts.joined(separator: [ASCII.slash])), as: UTF8.self)
     }
     return Place(root: parts[..<count] == [[]] ? "/" : text(parts[..<count]), rest: text(parts[count...]))
   }
@@ -43,8 +44,8 @@ public struct PathRoots: Sendable, Hashable {
   /// An absolute path begins with an empty one. Bytes, since a slash and a combining mark are one `Character`.
   private static func components(_ path: String) -> Components? {
     let bytes = Array(path.utf8)
-    let parts = bytes.split(separator: 0x2F).map(Array.init).filter { $0 != [0x2E] }
-    guard !bytes.contains(0), !parts.contains([0x2E, 0x2E]) else { return nil }
-    return bytes.first == 0x2F ? [[]] + parts : bytes.first == 0x40 ? parts : nil
+    let parts = bytes.split(separator: ASCII.slash).map(Array.init).filter { $0 != [ASCII.dot] }
+    guard !bytes.contains(0), !parts.contains([ASCII.dot, ASCII.dot]) else { return nil }
+    return bytes.first == ASCII.slash ? [[]] + parts : bytes.first == ASCII.at ? parts : nil
   }
 }

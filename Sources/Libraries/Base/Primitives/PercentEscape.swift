@@ -2,7 +2,7 @@
 public enum PercentEscape {
   /// The byte that the escape at `index` stands for; nil where none begins.
   public static func byte(in text: Span<UInt8>, at index: Int) -> UInt8? {
-    guard index + 2 < text.count, text[index] == 0x25, let high = ASCII.hexValue(text[index + 1]),
+    guard index + 2 < text.count, text[index] == ASCII.percent, let high = ASCII.hexValue(text[index + 1]),
       let low = ASCII.hexValue(text[index + 2])
     else { return nil }
     return high << 4 | low
@@ -19,7 +19,7 @@ public enum PercentEscape {
         out.append(byte)
         at += 3
       } else {
-        out.append(isForm && text[at] == 0x2B ? 0x20 : text[at])
+        out.append(isForm && text[at] == ASCII.plus ? ASCII.space : text[at])
         at += 1
       }
     }
@@ -29,11 +29,11 @@ public enum PercentEscape {
   /// Whether every `%` begins an escape.
   public static func areWhole(in text: some Collection<UInt8>) -> Bool {
     let text = Array(text)
-    return text.indices.allSatisfy { text[$0] != 0x25 || byte(in: text.span, at: $0) != nil }
+    return text.indices.allSatisfy { text[$0] != ASCII.percent || byte(in: text.span, at: $0) != nil }
   }
 
   public static func append(_ byte: UInt8, to out: inout [UInt8]) {
-    out.append(0x25)
+    out.append(ASCII.percent)
     out.append(digit(byte >> 4))
     out.append(digit(byte & 15))
   }
@@ -45,12 +45,14 @@ public enum PercentEscape {
     return String(decoding: out, as: UTF8.self)
   }
 
-  private static func digit(_ value: UInt8) -> UInt8 { value < 10 ? 0x30 + value : 0x37 + value }
+  private static func digit(_ value: UInt8) -> UInt8 { value < 10 ? ASCII.zero + value : ASCII.upperA + value - 10 }
 
   /// Letters, digits, `-`, `.`, `_` and `~`, which mean the same with and without an escape (RFC 3986 2.3).
   public static func isUnreserved(_ byte: UInt8) -> Bool {
     switch byte {
-    case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, 0x2D, 0x2E, 0x5F, 0x7E: true
+    case ASCII.zero...ASCII.nine, ASCII.upperA...ASCII.upperZ, ASCII.lowerA...ASCII.lowerZ, ASCII.hyphen, ASCII.dot,
+      ASCII.underscore, ASCII.tilde:
+      true
     default: false
     }
   }

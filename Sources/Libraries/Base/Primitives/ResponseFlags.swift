@@ -44,12 +44,12 @@ public struct ResponseFlags: OptionSet, Hashable, Sendable {
   /// Appends the short names joined by commas, or `-` when there is none.
   public func append(to bytes: inout [UInt8]) {
     guard !isEmpty else {
-      bytes.append(0x2D)
+      bytes.append(ASCII.hyphen)
       return
     }
     var isFirst = true
     for (bit, name) in Self.shortNames.enumerated() where rawValue & (1 << UInt32(bit)) != 0 {
-      if !isFirst { bytes.append(0x2C) }
+      if !isFirst { bytes.append(ASCII.comma) }
       isFirst = false
       name.withUTF8Buffer { unsafe bytes.append(contentsOf: $0) }
     }

@@ -12,7 +12,7 @@ public struct SPIFFEID: Hashable, Comparable, Sendable, Codable, CustomStringCon
     let scheme = "spiffe://"
     guard text.utf8.count <= Self.bytesMax else { throw NameError("a SPIFFE id has at most \(Self.bytesMax) bytes") }
     guard text.utf8.starts(with: scheme.utf8) else { throw NameError("a SPIFFE id starts with '\(scheme)'") }
-    let parts = text.utf8.dropFirst(scheme.utf8.count).split(separator: 0x2F, omittingEmptySubsequences: false)
+    let parts = text.utf8.dropFirst(scheme.utf8.count).split(separator: ASCII.slash, omittingEmptySubsequences: false)
     guard parts.count >= 2, let domain = parts.first else { throw NameError("a SPIFFE id has a trust domain and a path") }
     try Self.checkTrustDomain(domain)
     var path: [String] = []
@@ -46,7 +46,9 @@ public struct SPIFFEID: Hashable, Comparable, Sendable, Codable, CustomStringCon
   }
 
   public static func checkTrustDomain(_ bytes: some Collection<UInt8>) throws(NameError) {
-    let allowed: (UInt8) -> Bool = { ASCII.isLowerAlphanumeric($0) || $0 == 0x2D || $0 == 0x2E || $0 == 0x5F }
+    let allowed: (UInt8) -> Bool = {
+      ASCII.isLowerAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.dot || $0 == ASCII.underscore
+    }
     guard !bytes.isEmpty, bytes.count <= 255, bytes.allSatisfy(allowed) else {
       throw NameError("a trust domain has 1–255 bytes of lower-case letters, digits, '.', '-' and '_'")
     }
@@ -54,7 +56,8 @@ public struct SPIFFEID: Hashable, Comparable, Sendable, Codable, CustomStringCon
 
   private static func checkSegment(_ bytes: some Collection<UInt8>) throws(NameError) -> String {
     let allowed: (UInt8) -> Bool = {
-      ASCII.isDigit($0) || ($0 | 0x20 >= 0x61 && $0 | 0x20 <= 0x7A) || $0 == 0x2D || $0 == 0x2E || $0 == 0x5F
+      ASCII.isDigit($0) || ($0 | 0x20 >= ASCII.lowerA && $0 | 0x20 <= ASCII.lowerZ) || $0 == ASCII.hyphen || $0 == ASCII.dot
+        || $0 == ASCII.underscore
     }
     guard !bytes.isEmpty, bytes.allSatisfy(allowed) else {
       throw NameError("a SPIFFE path segment has letters, digits, '.', '-' and '_' only and is not empty")

@@ -58,7 +58,7 @@ public enum SavedText {
 
   /// Marks stand at the start of lines, too, where files were put together.
   private static func plain(_ text: [UInt8]) -> [UInt8] {
-    guard text.starts(with: mark) || text.contains(0x0D) || text.contains(0xEF) else { return text }
+    guard text.starts(with: mark) || text.contains(ASCII.carriageReturn) || text.contains(0xEF) else { return text }
     var result: [UInt8] = []
     result.reserveCapacity(text.count)
     var isLineStart = true
@@ -70,9 +70,9 @@ public enum SavedText {
         continue
       }
       index += 1
-      if byte == 0x0D, index < text.count, text[index] == 0x0A { continue }
-      result.append(byte == 0x0D ? 0x0A : byte)
-      isLineStart = byte == 0x0D || byte == 0x0A
+      if byte == ASCII.carriageReturn, index < text.count, text[index] == ASCII.newline { continue }
+      result.append(byte == ASCII.carriageReturn ? ASCII.newline : byte)
+      isLineStart = byte == ASCII.carriageReturn || byte == ASCII.newline
     }
     return result
   }
@@ -104,10 +104,10 @@ public struct SavedTextError: Error, Hashable, Sendable, CustomStringConvertible
     var column = 1
     var previous: UInt8 = 0
     for byte in text {
-      if byte == 0x0D || byte == 0x0A && previous != 0x0D {
+      if byte == ASCII.carriageReturn || byte == ASCII.newline && previous != ASCII.carriageReturn {
         line += 1
         column = 1
-      } else if byte != 0x0A, byte & 0xC0 != 0x80 {
+      } else if byte != ASCII.newline, byte & 0xC0 != 0x80 {
         column += 1
       }
       previous = byte

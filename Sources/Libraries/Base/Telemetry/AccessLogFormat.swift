@@ -99,7 +99,7 @@ public struct AccessLogFormat: Hashable, Sendable {
     var pieces: [Piece] = []
     try append(.object(labels), to: &pieces)
     try Self.checkSize(pieces.reduce(0) { $0 + $1.size })
-    layout = .json(pieces + [.raw([0x0A])])
+    layout = .json(pieces + [.raw([ASCII.newline])])
   }
 
   private init(layout: Layout) { self.layout = layout }
@@ -129,13 +129,13 @@ public struct AccessLogFormat: Hashable, Sendable {
       }
     case .object(let entries):
       for (index, entry) in entries.enumerated() {
-        pieces.append(.raw([index == 0 ? 0x7B : 0x2C] + AccessLogWriter.quoted(entry.key) + [0x3A]))
+        pieces.append(.raw([index == 0 ? ASCII.leftBrace : ASCII.comma] + AccessLogWriter.quoted(entry.key) + [ASCII.colon]))
         try append(entry.value, to: &pieces)
       }
       pieces.append(.raw(Array(entries.isEmpty ? "{}".utf8 : "}".utf8)))
     case .list(let values):
       for (index, value) in values.enumerated() {
-        pieces.append(.raw([index == 0 ? 0x5B : 0x2C]))
+        pieces.append(.raw([index == 0 ? ASCII.leftBracket : ASCII.comma]))
         try append(value, to: &pieces)
       }
       pieces.append(.raw(Array(values.isEmpty ? "[]".utf8 : "]".utf8)))

@@ -42,14 +42,16 @@ public struct AccessLogWriter: Sendable {
       let start = out.count
       switch piece {
       case .raw(let bytes):
-        let isFirst = bytes.first == 0x2C && out.last == 0x7B
+        let isFirst = bytes.first == ASCII.comma && out.last == ASCII.leftBrace
         out.append(contentsOf: isFirst ? bytes.dropFirst() : bytes[...])
         // Of an opening brace only what follows it belongs to the key.
-        key = (bytes.first == 0x7B ? start + 1 : start)..<out.count
+        key = (bytes.first == ASCII.leftBrace ? start + 1 : start)..<out.count
       case .value(let value):
         appendJSON(value, record, texts, to: &out)
-        let isNull = out.count - start == 4 && out[start] == 0x6E
-        if isNull, !key.isEmpty, key.upperBound == start, out[start - 1] == 0x3A { out.removeSubrange(key.lowerBound...) }
+        let isNull = out.count - start == 4 && out[start] == UInt8(ascii: "n")
+        if isNull, !key.isEmpty, key.upperBound == start, out[start - 1] == ASCII.colon {
+          out.removeSubrange(key.lowerBound...)
+        }
       case .string(let items): appendJSON(items, record, texts, to: &out)
       }
     }
@@ -59,17 +61,19 @@ public struct AccessLogWriter: Sendable {
   private mutating func appendJSON(
     _ items: [AccessLogFormat.Item], _ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, to out: inout [UInt8]
   ) {
-    out.append(0x22)
+    out.append(ASCII.quote)
     for item in items {
       let start = out.count
       switch item {
       case .literal(let bytes): out.append(contentsOf: bytes)
       case .value(let value):
-        if !appendRaw(value, texts, to: &out), !appendOwn(value, record, to: &out), !format.omitsMissing { out.append(0x2D) }
+        if !appendRaw(value, texts, to: &out), !appendOwn(value, record, to: &out), !format.omitsMissing {
+          out.append(ASCII.hyphen)
+        }
       }
       escape(from: start, keepsBlanks: true, json: true, in: &out)
     }
-    out.append(0x22)
+    out.append(ASCII.quote)
   }
 
   /// A JSON string of a text that is not the client's.
@@ -77,7 +81,7 @@ public struct AccessLogWriter: Sendable {
     var writer = AccessLogWriter(.text)
     var out: [UInt8] = Array(text.utf8)
     writer.escape(from: 0, keepsBlanks: true, json: true, in: &out)
-    return [0x22] + out + [0x22]
+    return [ASCII.quote] + out + [ASCII.quote]
   }
 
   /// Appends a text as it is; false when it is missing, or no text.
@@ -103,7 +107,7 @@ public struct AccessLogWriter: Sendable {
     if appendRaw(value, texts, to: &out) {
       escape(from: start, keepsBlanks: value.isFreeText, json: false, in: &out)
     } else if !appendOwn(value, record, to: &out), !format.omitsMissing {
-      out.append(0x2D)
+      out.append(ASCII.hyphen)
     }
   }
 
@@ -115,18 +119,18 @@ public struct AccessLogWriter: Sendable {
     case .text(.command(let command)) where command.isNumber:
       if !appendRaw(value, texts, to: &out) { out.append(contentsOf: "null".utf8) }
     case .text, .chosen:
-      out.append(0x22)
+      out.append(ASCII.quote)
       if !appendRaw(value, texts, to: &out) {
         out.removeLast()
         out.append(contentsOf: "null".utf8)
       } else {
         escape(from: start + 1, keepsBlanks: true, json: true, in: &out)
-        out.append(0x22)
+        out.append(ASCII.quote)
       }
     case .startTime, .loggedProtocol, .responseFlags:
-      out.append(0x22)
+      out.append(ASCII.quote)
       if appendOwn(value, record, to: &out) {
-        out.append(0x22)
+        out.append(ASCII.quote)
       } else {
         out.removeLast()
         out.append(contentsOf: "null".utf8)
@@ -161,7 +165,8 @@ public struct AccessLogWriter: Sendable {
     let max = TelemetryLimits.accessLogFieldBytesMax
     if out.count - start > max { out.removeSubrange((start + max)...) }
     func isPlain(_ byte: UInt8) -> Bool {
-      byte > 0x20 && byte < 0x7F && byte != 0x22 && byte != 0x5C || byte == 0x20 && keepsBlanks
+      byte > ASCII.space && byte < ASCII.delete && byte != ASCII.quote && byte != ASCII.backslash
+        || byte == ASCII.space && keepsBlanks
     }
     guard let first = out[start...].firstIndex(where: { !isPlain($0) }) else { return }
     scratch.removeAll(keepingCapacity: true)
@@ -171,7 +176,9 @@ public struct AccessLogWriter: Sendable {
       if isPlain(byte) {
         out.append(byte)
       } else {
-        out.append(contentsOf: json ? [0x5C, 0x75, 0x30, 0x30] : [0x5C, 0x78])
+        out.append(
+          contentsOf: json
+            ? [ASCII.backslash, UInt8(ascii: "u"), ASCII.zero, ASCII.zero] : [ASCII.backslash, UInt8(ascii: "x")])
         out.append(hexDigit(byte >> 4))
         out.append(hexDigit(byte))
       }

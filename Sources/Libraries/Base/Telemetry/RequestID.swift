@@ -32,13 +32,13 @@ public struct RequestID: Hashable, Sendable {
     let second = digits(high)
     let third = digits(low >> 32)
     text.write(littleEndian: digits(high >> 32))
-    text.write(0x2D)
+    text.write(ASCII.hyphen)
     text.write(littleEndian: UInt32(truncatingIfNeeded: second))
-    text.write(0x2D)
+    text.write(ASCII.hyphen)
     text.write(littleEndian: UInt32(truncatingIfNeeded: second >> 32) & ~0xFF | UInt32(reason.rawValue))
-    text.write(0x2D)
+    text.write(ASCII.hyphen)
     text.write(littleEndian: UInt32(truncatingIfNeeded: third))
-    text.write(0x2D)
+    text.write(ASCII.hyphen)
     text.write(littleEndian: UInt32(truncatingIfNeeded: third >> 32))
     text.write(littleEndian: digits(low))
   }
@@ -56,7 +56,7 @@ public struct RequestID: Hashable, Sendable {
     guard id.count == byteCount else { return nil }
     for index in id.indices {
       let isDash = index == 8 || index == 13 || index == 18 || index == 23
-      guard isDash ? id[index] == 0x2D : ASCII.hexValue(id[index]) != nil else { return nil }
+      guard isDash ? id[index] == ASCII.hyphen : ASCII.hexValue(id[index]) != nil else { return nil }
     }
     return TraceReason(rawValue: ASCII.lowercased(id[reasonIndex]))
   }
@@ -65,5 +65,5 @@ public struct RequestID: Hashable, Sendable {
 /// The lower-case hexadecimal digit of the low four bits.
 func hexDigit(_ value: UInt8) -> UInt8 {
   let nibble = value & 15
-  return nibble < 10 ? 0x30 + nibble : 0x57 + nibble
+  return nibble < 10 ? ASCII.zero + nibble : ASCII.lowerA + nibble - 10
 }

@@ -71,12 +71,12 @@ extension TraceContext {
   /// Parses `traceparent` strictly: lower-case hex, no all-zero id, version `ff` invalid; a later version may be longer
   /// after a dash. Nil starts a new trace.
   public init?(traceparent text: Span<UInt8>) {
-    guard text.count >= 55, text[2] == 0x2D, text[35] == 0x2D, text[52] == 0x2D,
+    guard text.count >= 55, text[2] == ASCII.hyphen, text[35] == ASCII.hyphen, text[52] == ASCII.hyphen,
       let version = Self.lowerHex(text, 0..<2), version != 0xFF,
       let high = Self.id(text, at: 3), let low = Self.id(text, at: 19), high | low != 0,
       let span = Self.id(text, at: 36), span != 0,
       let flags = Self.lowerHex(text, 53..<55),
-      text.count == 55 || (version > 0 && text[55] == 0x2D)
+      text.count == 55 || (version > 0 && text[55] == ASCII.hyphen)
     else { return nil }
     self.init(traceIDHigh: high, traceIDLow: low, spanID: span, isSampled: flags & 1 == 1)
   }
@@ -88,10 +88,10 @@ extension TraceContext {
     out.write("00-")
     out.write(hex: traceIDHigh)
     out.write(hex: traceIDLow)
-    out.write(0x2D)
+    out.write(ASCII.hyphen)
     out.write(hex: spanID)
     out.write("-0")
-    out.write(isSampled ? 0x31 : 0x30)
+    out.write(isSampled ? UInt8(ascii: "1") : ASCII.zero)
   }
 
   /// Reads 16 digits.
@@ -106,7 +106,7 @@ extension TraceContext {
     var value: UInt64 = 0
     for index in range {
       let byte = text[index]
-      guard byte < 0x41 || byte > 0x46, let digit = ASCII.hexValue(byte) else { return nil }
+      guard byte < ASCII.upperA || byte > ASCII.upperF, let digit = ASCII.hexValue(byte) else { return nil }
       value = value << 4 | UInt64(digit)
     }
     return value

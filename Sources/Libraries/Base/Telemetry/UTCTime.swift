@@ -1,3 +1,5 @@
+import Primitives
+
 /// UTC timestamps of RFC 3339 with milliseconds.
 public enum UTCTime {
   /// The last millisecond of 9999.
@@ -9,19 +11,19 @@ public enum UTCTime {
     let (year, month, day) = civil(daysSince1970: Int(time / 86_400_000))
     let inDay = Int(time % 86_400_000)
     appendPadded(year, digits: 4, to: &out)
-    out.append(0x2D)
+    out.append(ASCII.hyphen)
     appendPadded(month, digits: 2, to: &out)
-    out.append(0x2D)
+    out.append(ASCII.hyphen)
     appendPadded(day, digits: 2, to: &out)
-    out.append(0x54)
+    out.append(UInt8(ascii: "T"))
     appendPadded(inDay / 3_600_000, digits: 2, to: &out)
-    out.append(0x3A)
+    out.append(ASCII.colon)
     appendPadded(inDay / 60_000 % 60, digits: 2, to: &out)
-    out.append(0x3A)
+    out.append(ASCII.colon)
     appendPadded(inDay / 1000 % 60, digits: 2, to: &out)
-    out.append(0x2E)
+    out.append(ASCII.dot)
     appendPadded(inDay % 1000, digits: 3, to: &out)
-    out.append(0x5A)
+    out.append(ASCII.upperZ)
   }
 
   /// The proleptic Gregorian date of a day number (Hinnant, "chrono-compatible low-level date algorithms").
@@ -47,7 +49,7 @@ public enum UTCTime {
     var unit = 1
     for _ in 1..<digits { unit *= 10 }
     while unit > 0 {
-      out.append(0x30 + UInt8(truncatingIfNeeded: value / unit % 10))
+      out.append(ASCII.zero + UInt8(truncatingIfNeeded: value / unit % 10))
       unit /= 10
     }
   }

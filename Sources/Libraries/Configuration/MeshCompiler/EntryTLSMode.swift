@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// How an endpoint that was written by hand is called, where nothing else says (Istio, `security.istio.io/tlsMode`).
 enum EntryTLSMode {
@@ -27,5 +28,5 @@ extension WorkloadEntry {
 }
 
 extension ServiceEntry {
-  var singleAddresses: [String] { addresses.filter { !$0.utf8.contains(0x2F) } }
+  var singleAddresses: [String] { addresses.filter { !$0.utf8.contains(ASCII.slash) } }
 }

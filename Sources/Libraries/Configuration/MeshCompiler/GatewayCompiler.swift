@@ -337,7 +337,7 @@ extension RouteMatch {
     else { return false }
     switch path {
     case nil: return true
-    case .prefix(let prefix): return prefix.isEmpty || prefix == [0x2F]
+    case .prefix(let prefix): return prefix.isEmpty || prefix == [ASCII.slash]
     case .regex(let pattern): return pattern.source == ".*"
     case .exact, .segmentPrefix: return false
     }

@@ -8,8 +8,8 @@ struct HostIndex<Value: Sendable>: Sendable {
   private var wildcards: [String: Value] = [:]
 
   subscript(pattern: String) -> Value? {
-    get { pattern.utf8.first == 0x2A ? wildcards[pattern] : exact[pattern] }
-    set { if pattern.utf8.first == 0x2A { wildcards[pattern] = newValue } else { exact[pattern] = newValue } }
+    get { pattern.utf8.first == ASCII.asterisk ? wildcards[pattern] : exact[pattern] }
+    set { if pattern.utf8.first == ASCII.asterisk { wildcards[pattern] = newValue } else { exact[pattern] = newValue } }
   }
 
   /// Values of all patterns that cover `host`, the most specific first, until `body` has an answer.

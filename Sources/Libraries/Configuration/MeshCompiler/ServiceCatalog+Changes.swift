@@ -72,7 +72,7 @@ extension ServiceCatalog {
 
   /// Hosts that these hosts and wildcards cover, and every name for them.
   func hosts(coveredBy patterns: Set<String>) -> Set<String> {
-    let wildcards = patterns.filter { $0.utf8.first == 0x2A }
+    let wildcards = patterns.filter { $0.utf8.first == ASCII.asterisk }
     var found = patterns.filter { byHost[$0] != nil }
     if !wildcards.isEmpty {
       for host in byHost.keys where wildcards.contains(where: { HostName.covers($0, host) }) { found.insert(host) }

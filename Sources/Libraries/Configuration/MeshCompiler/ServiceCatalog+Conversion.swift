@@ -45,7 +45,7 @@ extension ServiceCatalog {
   ) -> Entry {
     let ports = entry.ports.filter { $0.protocol != "UDP" }
     // A block of one address is that address, as in Istio.
-    let addresses = entry.addresses.map { $0.utf8.contains(0x2F) ? AddressBlock($0)?.description ?? $0 : $0 }
+    let addresses = entry.addresses.map { $0.utf8.contains(ASCII.slash) ? AddressBlock($0)?.description ?? $0 : $0 }
     var service = Service(
       host: host, name: host, namespace: stored.key.namespace, origin: .serviceEntry,
       ports: ports.map {
@@ -53,11 +53,11 @@ extension ServiceCatalog {
         return Service.Port(
           number: $0.number, name: $0.name,
           protocol: ProtocolSelection.select(appProtocol: named, name: $0.name, number: $0.number))
-      }, addresses: addresses.filter { !$0.utf8.contains(0x2F) }, isExternal: entry.location == .meshExternal)
+      }, addresses: addresses.filter { !$0.utf8.contains(ASCII.slash) }, isExternal: entry.location == .meshExternal)
     service.udpPorts = entry.ports.filter { $0.protocol == "UDP" }.map {
       Service.UDPPort(number: $0.number, name: $0.name, target: $0.targetPort)
     }
-    service.blocks = addresses.filter { $0.utf8.contains(0x2F) }.compactMap { AddressBlock($0) }
+    service.blocks = addresses.filter { $0.utf8.contains(ASCII.slash) }.compactMap { AddressBlock($0) }
     service.isDualStack = true
     service.allocatesAddress = VirtualAddress.isAllocated(to: entry, host: host, stored.object.meta)
     return Entry(

@@ -16,7 +16,7 @@ struct VirtualHostTable {
     var free: [String] = []
     for domain in domains {
       let bytes = Array(domain.utf8)
-      let isWildcard = bytes.first == 0x2A
+      let isWildcard = bytes.first == ASCII.asterisk
       if let owner = isWildcard ? wildcards[domain] : exact[bytes] {
         if owner != index { rivals.formUnion([name, virtualHosts[owner].name]) }
         continue

@@ -38,7 +38,7 @@ struct WorkloadListeners {
   /// Where applications of this node call what is theirs alone. Nodes that share a machine have a loopback address each.
   private var loopback: String {
     let own = settings.localAddress
-    return own.hasPrefix("127.") ? own : own.utf8.contains(0x3A) ? "::1" : "127.0.0.1"
+    return own.hasPrefix("127.") ? own : own.utf8.contains(ASCII.colon) ? "::1" : "127.0.0.1"
   }
 
   /// The listeners that are opened; an address that another workload has is left out, and said.

@@ -44,7 +44,7 @@ public final class RouteIndex: Sendable {
         case .exact(let path): exact[path.map(ASCII.lowercased), default: []].append(number)
         case .prefix(let prefix) where !prefix.isEmpty: prefixes[prefix.map(ASCII.lowercased), default: []].append(number)
         case .segmentPrefix(let prefix):
-          let whole = prefix.last == 0x2F ? prefix.dropLast() : prefix[...]
+          let whole = prefix.last == ASCII.slash ? prefix.dropLast() : prefix[...]
           if whole.isEmpty { others.append(number) } else { prefixes[whole.map(ASCII.lowercased), default: []].append(number) }
         case .prefix, .regex, nil: others.append(number)
         }

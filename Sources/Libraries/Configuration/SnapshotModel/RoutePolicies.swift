@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// Applied in the order remove, set, add (Istio).
@@ -20,7 +21,7 @@ public struct HeaderOperations: Sendable, Hashable {
 
     /// - Parameter written: may have operators such as `%REQ(:path)%`. A text that is no format stays as it is.
     public init(name: String, written: String) {
-      let format = written.utf8.contains(0x25) ? CommandFormat(written) : nil
+      let format = written.utf8.contains(ASCII.percent) ? CommandFormat(written) : nil
       let fixed = format?.fixed
       self.init(name: Array(name.utf8), value: fixed ?? Array(written.utf8), format: fixed == nil ? format : nil)
     }

@@ -20,7 +20,7 @@ public struct SuffixIndex: Sendable {
     everything = suffixes.first { $0.suffix.isEmpty }?.value
     var dotted: [Int: Bool] = [:]
     for (suffix, _) in suffixes where !suffix.isEmpty {
-      dotted[suffix.count] = (dotted[suffix.count] ?? true) && suffix[0] == 0x2E
+      dotted[suffix.count] = (dotted[suffix.count] ?? true) && suffix[0] == ASCII.dot
     }
     lengths = dotted.keys.sorted(by: >).map { Length(count: $0, isDotted: dotted[$0] ?? false) }
   }
@@ -35,7 +35,7 @@ public struct SuffixIndex: Sendable {
   func value(for host: Span<UInt8>, lookups: inout Int) -> Int? {
     for length in lengths where length.count < host.count {
       let start = host.count - length.count
-      if length.isDotted && host[start] != 0x2E { continue }
+      if length.isDotted && host[start] != ASCII.dot { continue }
       lookups += 1
       if let value = values[host.extracting(start..<host.count)] { return value }
     }

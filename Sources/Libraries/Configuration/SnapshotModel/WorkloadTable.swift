@@ -82,9 +82,9 @@ public struct WorkloadTable: RandomAccessCollection, Sendable {
   private static func hash(_ workload: WorkloadFacts) -> UInt32 {
     var hash = FNV1a()
     hash.add(workload.namespace.utf8)
-    hash.add(0x2F)
+    hash.add(ASCII.slash)
     hash.add(workload.name.utf8)
-    hash.add(0x40)
+    hash.add(ASCII.at)
     hash.add(workload.keyPlace.utf8)
     return folded(hash.value)
   }
@@ -93,7 +93,7 @@ public struct WorkloadTable: RandomAccessCollection, Sendable {
     let parts = (workload.namespace.utf8, workload.name.utf8, workload.keyPlace.utf8)
     let slash = parts.0.count
     let at = slash + 1 + parts.1.count
-    guard key.count == at + 1 + parts.2.count, key[slash] == 0x2F, key[at] == 0x40 else { return false }
+    guard key.count == at + 1 + parts.2.count, key[slash] == ASCII.slash, key[at] == ASCII.at else { return false }
     return equal(parts.0, key, from: 0) && equal(parts.1, key, from: slash + 1) && equal(parts.2, key, from: at + 1)
   }
 

@@ -6,10 +6,10 @@ public enum ForwardedAddress {
   ///
   /// - Parameter field: the field's value, this proxy's own entry included as the last.
   public static func client(_ field: [UInt8], trusting hops: Int) -> String? {
-    let entries = field.split(separator: 0x2C, omittingEmptySubsequences: false)
+    let entries = field.split(separator: ASCII.comma, omittingEmptySubsequences: false)
     guard hops >= 0, entries.count > hops else { return nil }
     let entry = entries[entries.count - 1 - hops]
-    let isBlank: (UInt8) -> Bool = { $0 == 0x20 || $0 == 0x09 }
+    let isBlank: (UInt8) -> Bool = { $0 == ASCII.space || $0 == ASCII.tab }
     let text = entry.drop(while: isBlank).reversed().drop(while: isBlank).reversed()
     return text.isEmpty ? nil : String(decoding: withoutPort(ArraySlice(text)), as: UTF8.self)
   }
@@ -17,11 +17,12 @@ public enum ForwardedAddress {
   /// Azure's gateways write `192.0.2.1:4711` and `[2001:db8::1]:4711`.
   private static func withoutPort(_ entry: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     var host = entry
-    if let colon = entry.lastIndex(of: 0x3A), entry[..<colon].last == 0x5D || entry.firstIndex(of: 0x3A) == colon,
+    if let colon = entry.lastIndex(of: ASCII.colon),
+      entry[..<colon].last == ASCII.rightBracket || entry.firstIndex(of: ASCII.colon) == colon,
       parseDecimal(entry[(colon + 1)...], max: 65_535) != nil
     {
       host = entry[..<colon]
     }
-    return host.first == 0x5B && host.last == 0x5D ? host.dropFirst().dropLast() : host
+    return host.first == ASCII.leftBracket && host.last == ASCII.rightBracket ? host.dropFirst().dropLast() : host
   }
 }

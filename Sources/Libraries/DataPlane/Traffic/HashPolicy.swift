@@ -61,9 +61,9 @@ public enum HashPolicy: Hashable, Sendable {
       var start = range.lowerBound
       while start < range.upperBound {
         var end = start
-        while end < range.upperBound, bytes[end] != 0x3B { end += 1 }
-        while start < end, bytes[start] == 0x20 { start += 1 }
-        if end - start > name.count, bytes[start + name.count] == 0x3D,
+        while end < range.upperBound, bytes[end] != ASCII.semicolon { end += 1 }
+        while start < end, bytes[start] == ASCII.space { start += 1 }
+        if end - start > name.count, bytes[start + name.count] == ASCII.equals,
           Bytes.hasPrefix(bytes.extracting(start..<end), name.span)
         {
           return unquoted((start + name.count + 1)..<end, bytes)
@@ -76,7 +76,9 @@ public enum HashPolicy: Hashable, Sendable {
 
   /// The range without the double quotes around it.
   private static func unquoted(_ range: Range<Int>, _ bytes: Span<UInt8>) -> Range<Int> {
-    guard range.count >= 2, bytes[range.lowerBound] == 0x22, bytes[range.upperBound - 1] == 0x22 else { return range }
+    guard range.count >= 2, bytes[range.lowerBound] == ASCII.quote, bytes[range.upperBound - 1] == ASCII.quote else {
+      return range
+    }
     return (range.lowerBound + 1)..<(range.upperBound - 1)
   }
 
@@ -88,7 +90,7 @@ public enum HashPolicy: Hashable, Sendable {
     var cookie = name
     cookie.append(contentsOf: "=\"".utf8)
     cookie.append(contentsOf: value)
-    cookie.append(0x22)
+    cookie.append(ASCII.quote)
     if ttl > .zero { cookie.append(contentsOf: "; Max-Age=\(ttl.components.seconds)".utf8) }
     if !path.isEmpty { cookie.append(contentsOf: "; Path=\(path)".utf8) }
     for attribute in attributes { cookie.append(contentsOf: "; \(attribute)".utf8) }

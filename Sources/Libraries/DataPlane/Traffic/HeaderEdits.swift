@@ -27,7 +27,7 @@ extension HeaderOperations {
       if field.format != nil, let name = HeaderName(bytes: field.name), !name.known.isFraming { headers.remove(name) }
       if inAllSpellings { headers.removeOtherSpellings(of: field.name) }
     }
-    for name in remove where inAllSpellings && !name.contains(0x5F) { headers.removeOtherSpellings(of: name) }
+    for name in remove where inAllSpellings && !name.contains(ASCII.underscore) { headers.removeOtherSpellings(of: name) }
   }
 
   /// The value these operations give to the authority, where it is the same for every message; `set` beats `add`.

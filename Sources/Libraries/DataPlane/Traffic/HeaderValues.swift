@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 import Telemetry
 
@@ -28,6 +29,6 @@ extension CommandFormat {
       }
       guard out.count <= TrafficLimits.headerValueBytesMax else { return [] }
     }
-    return out.filter { $0 >= 0x20 && $0 != 0x7F || $0 == 0x09 }
+    return out.filter { $0 >= ASCII.space && $0 != ASCII.delete || $0 == ASCII.tab }
   }
 }

@@ -155,7 +155,9 @@ public struct LocalReply: Hashable, Sendable {
 
   /// Blanks and what would break a log field become underscores.
   private static func token(_ text: String) -> String {
-    String(decoding: text.utf8.map { $0 > 0x20 && $0 < 0x7F && $0 != 0x22 ? $0 : 0x5F }, as: UTF8.self)
+    String(
+      decoding: text.utf8.map { $0 > ASCII.space && $0 < ASCII.delete && $0 != ASCII.quote ? $0 : ASCII.underscore },
+      as: UTF8.self)
   }
 
   /// The `grpc-status` a gRPC client sees for an HTTP status; the reply itself is 200 and its body goes to `grpc-message`.

@@ -18,7 +18,7 @@ public enum PathRewriting {
       case .regex(let pattern, let substitution):
         new = pattern.replacing(in: path, with: substitution, bytesMax: TrafficLimits.rewrittenPathBytesMax)
       }
-      guard let new, new.first == 0x2F, new.count <= TrafficLimits.rewrittenPathBytesMax else { return nil }
+      guard let new, new.first == ASCII.slash, new.count <= TrafficLimits.rewrittenPathBytesMax else { return nil }
       return new
     }
   }
@@ -46,7 +46,7 @@ public enum PathRewriting {
         out.append(bytes.extracting(request.path))
       }
       if let query = request.query {
-        out.append(0x3F)
+        out.append(ASCII.questionMark)
         out.append(bytes.extracting(query))
       }
     }
@@ -75,7 +75,7 @@ public enum PathRewriting {
     case nil: port = redirect.authority == nil && redirect.scheme == nil ? request.port : nil
     }
     guard let port, port != (isHTTPS ? 443 : 80) else { return }
-    out.append(0x3A)
+    out.append(ASCII.colon)
     out.append(contentsOf: String(port).utf8)
   }
 
@@ -88,12 +88,12 @@ public enum PathRewriting {
       new.append(contentsOf: replacement)
       new.append(path.extracting(prefix.count..<path.count))
     case .segmentPrefix(let prefix):
-      let length = min(path.count, prefix.last == 0x2F ? prefix.count - 1 : prefix.count)
+      let length = min(path.count, prefix.last == ASCII.slash ? prefix.count - 1 : prefix.count)
       let rest = path.extracting(length..<path.count)
       new.append(contentsOf: replacement)
-      if replacement.last == 0x2F, !rest.isEmpty { new.removeLast() }
+      if replacement.last == ASCII.slash, !rest.isEmpty { new.removeLast() }
       new.append(rest)
-      if new.isEmpty { new.append(0x2F) }
+      if new.isEmpty { new.append(ASCII.slash) }
     default: new.append(contentsOf: replacement)
     }
     return new

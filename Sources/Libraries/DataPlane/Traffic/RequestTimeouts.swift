@@ -22,15 +22,15 @@ public enum RequestTimeouts {
     var number: Int64 = 0
     for index in 0..<digits {
       guard ASCII.isDigit(value[index]) else { return nil }
-      number = number * 10 + Int64(value[index] - 0x30)
+      number = number * 10 + Int64(value[index] - ASCII.zero)
     }
     switch value[digits] {
-    case 0x48: return .seconds(number * 3600)
-    case 0x4D: return .seconds(number * 60)
-    case 0x53: return .seconds(number)
-    case 0x6D: return .milliseconds(number)
-    case 0x75: return .microseconds(number)
-    case 0x6E: return .nanoseconds(number)
+    case UInt8(ascii: "H"): return .seconds(number * 3600)
+    case UInt8(ascii: "M"): return .seconds(number * 60)
+    case UInt8(ascii: "S"): return .seconds(number)
+    case UInt8(ascii: "m"): return .milliseconds(number)
+    case UInt8(ascii: "u"): return .microseconds(number)
+    case UInt8(ascii: "n"): return .nanoseconds(number)
     default: return nil
     }
   }

@@ -77,9 +77,9 @@ extension PathMatch {
 
   /// Gateway API: whole segments, a trailing slash in the value ignored.
   private static func startsWithSegments(_ path: Span<UInt8>, _ prefix: [UInt8], _ ignoringCase: Bool) -> Bool {
-    let length = prefix.last == 0x2F ? prefix.count - 1 : prefix.count
+    let length = prefix.last == ASCII.slash ? prefix.count - 1 : prefix.count
     guard starts(path, prefix, count: length, ignoringCase) else { return false }
-    return path.count == length || path[length] == 0x2F
+    return path.count == length || path[length] == ASCII.slash
   }
 }
 
@@ -114,9 +114,9 @@ extension FieldMatch {
   private func matchesHeader(
     of request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>, ifMissing: Bool
   ) -> Bool {
-    if let first = name.first, first == 0x3A || first == 0x40 {
+    if let first = name.first, first == ASCII.colon || first == ASCII.at {
       // A claim that is not there is none that is meant, whatever is asked of it.
-      if first == 0x40 { return context.claims?.claim(claim) { match.matches($0) } ?? false }
+      if first == ASCII.at { return context.claims?.claim(claim) { match.matches($0) } ?? false }
       return matchesPseudoHeader(of: request, context, bytes, ifMissing: ifMissing)
     }
     var cursor = 0
@@ -126,7 +126,7 @@ extension FieldMatch {
     joined.append(bytes.extracting(first))
     var next: Range<Int>? = second
     while let value = next {
-      joined.append(0x2C)
+      joined.append(ASCII.comma)
       joined.append(bytes.extracting(value))
       next = request.nextHeader(named: name, from: &cursor)
     }
@@ -157,8 +157,8 @@ enum QueryParameter {
     while start <= query.upperBound {
       var end = start
       var equals: Int?
-      while end < query.upperBound, bytes[end] != 0x26 {
-        if bytes[end] == 0x3D, equals == nil { equals = end }
+      while end < query.upperBound, bytes[end] != ASCII.ampersand {
+        if bytes[end] == ASCII.equals, equals == nil { equals = end }
         end += 1
       }
       let nameEnd = equals ?? end

@@ -44,7 +44,7 @@ public struct SessionToken: Hashable, Sendable {
     var part = 0
     var digits = 0
     for index in text.indices {
-      if text[index] == 0x2E {
+      if text[index] == ASCII.dot {
         guard digits > 0, part < 2 else { return nil }
         part += 1
         digits = 0
@@ -64,8 +64,8 @@ public struct SessionToken: Hashable, Sendable {
 
   private static func digit(_ byte: UInt8) -> UInt64? {
     switch byte {
-    case 0x30...0x39: UInt64(byte - 0x30)
-    case 0x61...0x66: UInt64(byte - 0x61 + 10)
+    case ASCII.zero...ASCII.nine: UInt64(byte - ASCII.zero)
+    case ASCII.lowerA...ASCII.lowerF: UInt64(byte - ASCII.lowerA + 10)
     default: nil
     }
   }

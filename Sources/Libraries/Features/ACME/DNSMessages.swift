@@ -78,7 +78,7 @@ public enum DNSRequest {
   private static func numbers(_ values: UInt16...) -> [UInt8] { values.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } }
 
   private static func wire(_ name: String) throws(ACMEProblem) -> [UInt8] {
-    let labels = name.utf8.split(separator: 0x2E)
+    let labels = name.utf8.split(separator: ASCII.dot)
     guard name.utf8.count <= 254, labels.allSatisfy({ $0.count <= DNSLabel.bytesMax }) else {
       throw ACMEProblem("'\(name.prefix(80))' is too long for the DNS")
     }

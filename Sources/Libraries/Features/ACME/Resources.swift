@@ -106,7 +106,9 @@ public struct ACMEAuthorization: Hashable, Sendable {
   /// Gateways send a token back to anybody, so it is nothing but base64url.
   private static func isToken(_ text: String) -> Bool {
     (1...ACMELimits.tokenBytesMax).contains(text.utf8.count)
-      && text.utf8.allSatisfy { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) || $0 == 0x2D || $0 == 0x5F }
+      && text.utf8.allSatisfy {
+        ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) || $0 == ASCII.hyphen || $0 == ASCII.underscore
+      }
   }
 }
 

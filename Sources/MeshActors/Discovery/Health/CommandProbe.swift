@@ -124,7 +124,7 @@ package final class CommandProbe: EventHandler {
     let status = reap()
     if cl_exited(status), cl_exit_status(status) == 0 { return settle(.healthy) }
     let how = cl_exited(status) ? "exit code \(cl_exit_status(status))" : "signal \(cl_term_signal(status))"
-    let line = said.split { $0 == 0x0A || $0 == 0x0D }.last.map { String(decoding: $0, as: UTF8.self) }
+    let line = said.split { $0 == ASCII.newline || $0 == ASCII.carriageReturn }.last.map { String(decoding: $0, as: UTF8.self) }
     settle(.unhealthy(line.map { "\(how): \($0)" } ?? how))
   }
 

@@ -1,3 +1,5 @@
+import Primitives
+
 /// How a process of this node has ended, or is about to. The signal handler of `CLinuxCrash.c` writes the same text.
 struct CrashRecord: Equatable, Sendable {
   enum Kind: String {
@@ -34,7 +36,7 @@ struct CrashRecord: Equatable, Sendable {
 
 extension CrashRecord: CustomStringConvertible {
   init?(bytes: some Collection<UInt8>) {
-    let fields = bytes.prefix { $0 != 0 }.split(separator: 0x09, omittingEmptySubsequences: false)
+    let fields = bytes.prefix { $0 != 0 }.split(separator: ASCII.tab, omittingEmptySubsequences: false)
       .map { String(decoding: $0, as: UTF8.self) }
     guard fields.count >= 5, let kind = Kind(rawValue: fields[0]), let revision = UInt64(fields[1]),
       let previous = UInt64(fields[2])

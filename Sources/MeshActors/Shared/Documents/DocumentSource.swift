@@ -26,7 +26,7 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
 
   /// The keys of an OpenID provider (OpenID Connect Discovery 1.0, section 4.1).
   public init(issuer: String) throws(NameError) {
-    guard !issuer.utf8.contains(0x3F) else { throw NameError("an issuer has no query") }
+    guard !issuer.utf8.contains(ASCII.questionMark) else { throw NameError("an issuer has no query") }
     let base = issuer.hasSuffix("/") ? String(issuer.dropLast()) : issuer
     url = try HTTPURL(parsing: "\(base)/.well-known/openid-configuration")
     name = issuer

@@ -122,7 +122,7 @@ extension ClientHello {
     let count = try Int(reader.uint16())
     guard (1...255).contains(count), count == reader.remaining else { throw .malformed }
     let name = try reader.bytes(count: count)
-    guard name.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else { throw .malformed }
+    guard name.allSatisfy({ $0 > ASCII.space && $0 < ASCII.delete }) else { throw .malformed }
     return name.map(ASCII.lowercased)
   }
 

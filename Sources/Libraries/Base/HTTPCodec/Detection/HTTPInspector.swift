@@ -1,3 +1,5 @@
+import Primitives
+
 /// The protocol of a client by its first bytes (Istio, protocol selection; Envoy, `http_inspector`).
 public enum HTTPInspector: Hashable, Sendable {
   /// The bytes could still begin one of the known protocols.
@@ -39,22 +41,24 @@ public enum HTTPInspector: Hashable, Sendable {
   /// A method, a target, `HTTP/1.` and a digit.
   private static func requestLine(_ bytes: Span<UInt8>) -> HTTPInspector {
     var position = 0
-    while position < bytes.count, bytes[position] != 0x20 {
+    while position < bytes.count, bytes[position] != ASCII.space {
       let byte = bytes[position]
-      guard byte >= 0x41 && byte <= 0x5A || byte == 0x2D, position < methodBytesMax else { return .opaque }
+      guard byte >= ASCII.upperA && byte <= ASCII.upperZ || byte == ASCII.hyphen, position < methodBytesMax else {
+        return .opaque
+      }
       position += 1
     }
     guard position < bytes.count else { return .undecided }
     guard position > 0 else { return .opaque }
     let target = position + 1
     position = target
-    while position < bytes.count, bytes[position] > 0x20, bytes[position] != 0x7F { position += 1 }
+    while position < bytes.count, bytes[position] > ASCII.space, bytes[position] != ASCII.delete { position += 1 }
     guard position < bytes.count else {
       if position < requestLineBytesMax { return .undecided }
-      return bytes[target] == 0x2F ? .http1 : .opaque
+      return bytes[target] == ASCII.slash ? .http1 : .opaque
     }
-    guard position > target, bytes[position] == 0x20 else { return .opaque }
-    let version: [UInt8] = [0x20, 0x48, 0x54, 0x54, 0x50, 0x2F, 0x31, 0x2E]
+    guard position > target, bytes[position] == ASCII.space else { return .opaque }
+    let version: [UInt8] = Array(" HTTP/1.".utf8)
     for offset in version.indices {
       guard position + offset < bytes.count else { return .undecided }
       guard bytes[position + offset] == version[offset] else { return .opaque }

@@ -73,8 +73,10 @@ extension ProxyProtocol {
     var line: [UInt8] = []
     for index in 0..<min(bytes.count, lineBytesMax) {
       line.append(bytes[index])
-      guard bytes[index] == 0x0A else { continue }
-      guard index > 0, bytes[index - 1] == 0x0D, let header = ProxyProtocol(line: line.dropLast(2)) else { return .malformed }
+      guard bytes[index] == ASCII.newline else { continue }
+      guard index > 0, bytes[index - 1] == ASCII.carriageReturn, let header = ProxyProtocol(line: line.dropLast(2)) else {
+        return .malformed
+      }
       return .complete(header, count: index + 1)
     }
     return bytes.count >= lineBytesMax ? .malformed : .needMore
@@ -82,7 +84,7 @@ extension ProxyProtocol {
 
   /// `PROXY TCP4 source destination port port`, or `PROXY UNKNOWN` with anything behind it.
   private init?(line: ArraySlice<UInt8>) {
-    let words = line.split(separator: 0x20, omittingEmptySubsequences: false)
+    let words = line.split(separator: ASCII.space, omittingEmptySubsequences: false)
     guard words.count >= 2 else { return nil }
     if words[1].elementsEqual("UNKNOWN".utf8) {
       self = .unknown
@@ -105,14 +107,14 @@ extension ProxyProtocol {
 
   private static func readBinary(_ bytes: Span<UInt8>) -> Outcome {
     guard bytes.count > 12 else { return .needMore }
-    guard bytes[12] == 0x20 || bytes[12] == 0x21 else { return .malformed }
+    guard bytes[12] == ASCII.space || bytes[12] == ASCII.exclamationMark else { return .malformed }
     guard bytes.count >= 16 else { return .needMore }
     let length = Int(bytes[14]) << 8 | Int(bytes[15])
     // Checked before its bytes are awaited, which bounds the memory.
     guard length <= payloadBytesMax, let family = Family(rawValue: bytes[13]) else { return .malformed }
     guard bytes.count >= 16 + length else { return .needMore }
     let whole = bytes.extracting(0..<(16 + length))
-    let isLocal = bytes[12] == 0x20
+    let isLocal = bytes[12] == ASCII.space
     guard let header = read(whole, family, isLocal: isLocal) else { return .malformed }
     return .complete(header, count: 16 + length)
   }
@@ -232,7 +234,7 @@ extension ProxyProtocol {
 private enum AddressText {
   /// Decimal, without sign or leading zeros.
   static func port(_ text: ArraySlice<UInt8>) -> UInt16? {
-    guard text.count == 1 || text.first != 0x30 else { return nil }
+    guard text.count == 1 || text.first != ASCII.zero else { return nil }
     return parseDecimal(text, max: 65_535).map { UInt16($0) }
   }
 

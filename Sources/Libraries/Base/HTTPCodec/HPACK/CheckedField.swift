@@ -60,5 +60,5 @@ public struct CheckedField: Sendable {
     (":status", .status),
   ].map { (name: String, kind: Kind) in (Array(name.utf8), kind) }
 
-  private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
+  private static func isBlank(_ byte: UInt8) -> Bool { byte == ASCII.space || byte == ASCII.tab }
 }

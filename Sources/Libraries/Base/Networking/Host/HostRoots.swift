@@ -48,7 +48,7 @@ public struct HostRoots: Sendable, Equatable {
 
   /// Throws `EXDEV` where a link leads the directory of a socket that is to be made out of its root.
   public func checkDirectory(ofSocket path: String) throws(SystemError) {
-    guard socketPlace(path)?.rest.isEmpty == false, let slash = path.utf8.lastIndex(of: 0x2F) else { return }
+    guard socketPlace(path)?.rest.isEmpty == false, let slash = path.utf8.lastIndex(of: ASCII.slash) else { return }
     let directory = String(path[...slash])
     let located = try Self.locate(socketPlace(directory), or: directory)
     defer { close(located) }
@@ -65,7 +65,9 @@ public struct HostRoots: Sendable, Equatable {
     return false
   }
 
-  private func socketPlace(_ path: String) -> PathRoots.Place? { path.utf8.first == 0x2F ? sockets.place(of: path) : nil }
+  private func socketPlace(_ path: String) -> PathRoots.Place? {
+    path.utf8.first == ASCII.slash ? sockets.place(of: path) : nil
+  }
 
   private static func locate(_ place: PathRoots.Place?, or path: String) throws(SystemError) -> Int32 {
     // The links of a root itself are the administrator's.

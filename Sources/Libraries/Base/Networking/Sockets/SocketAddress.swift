@@ -47,7 +47,8 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
   }
 
   private static func isAddressByte(_ byte: UInt8) -> Bool {
-    ASCII.isDigit(byte) || byte == 0x2E || byte == 0x3A || (byte | 0x20 >= 0x61 && byte | 0x20 <= 0x66)
+    ASCII.isDigit(byte) || byte == ASCII.dot || byte == ASCII.colon
+      || (byte | 0x20 >= ASCII.lowerA && byte | 0x20 <= ASCII.lowerF)
   }
 
   /// An IPv4 address mapped into IPv6 (`::ffff:0:0/96`) as IPv4, any other as it is.
@@ -93,7 +94,7 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
       text.append(atMost: Int(INET_ADDRSTRLEN)) { text in
         for byte in bytes {
           text.write(decimal: UInt64(byte))
-          text.write(0x2E)
+          text.write(ASCII.dot)
         }
       }
       return String(decoding: text.dropLast(), as: UTF8.self)
@@ -114,11 +115,12 @@ public enum SocketAddress: Hashable, Sendable, CustomStringConvertible {
   /// Parses `127.0.0.1:80` and `[::1]:80`; names, scopes, signs and blanks are refused.
   public init(parsing text: String) throws(NameError) {
     let bytes = text.utf8
-    guard let colon = bytes.lastIndex(of: 0x3A), let port = parseDecimal(bytes[bytes.index(after: colon)...], max: 65535) else {
+    guard let colon = bytes.lastIndex(of: ASCII.colon), let port = parseDecimal(bytes[bytes.index(after: colon)...], max: 65535)
+    else {
       throw NameError("'\(text.prefix(80))' is not ADDRESS:PORT, like 127.0.0.1:80 or [::1]:80")
     }
     var host = text[..<colon]
-    let bracketed = host.utf8.first == 0x5B && host.utf8.last == 0x5D
+    let bracketed = host.utf8.first == ASCII.leftBracket && host.utf8.last == ASCII.rightBracket
     if bracketed { host = host.dropFirst().dropLast() }
     guard let address = IPAddress(host), bracketed == address.isV6 else {
       throw NameError("'\(host.prefix(80))' is not an IP address; IPv6 addresses stand in brackets, like [::1]:80")
@@ -129,7 +131,7 @@ public enum SocketAddress: Hashable, Sendable, CustomStringConvertible {
   /// A name that no file stands for.
   public var isAbstract: Bool {
     guard case .unix(let path) = self else { return false }
-    return path.utf8.first == 0x40
+    return path.utf8.first == ASCII.at
   }
 
   public var port: UInt16? {
@@ -189,7 +191,7 @@ public enum SocketAddress: Hashable, Sendable, CustomStringConvertible {
       guard !bytes.isEmpty, bytes.count <= SocketLimits.unixPathBytesMax, !bytes.contains(0) else { return nil }
       value.sun_family = sa_family_t(AF_UNIX)
       withUnsafeMutableBytes(of: &value.sun_path) { $0.copyBytes(from: bytes) }
-      guard bytes.first == 0x40 else { return Self.lend(&value, body) }
+      guard bytes.first == ASCII.at else { return Self.lend(&value, body) }
       // The name begins with NUL and ends where the length says (unix(7)).
       value.sun_path.0 = 0
       let length = socklen_t(MemoryLayout<sa_family_t>.size + bytes.count)

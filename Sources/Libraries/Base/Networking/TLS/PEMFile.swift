@@ -36,8 +36,8 @@ enum PEMFile {
     result.reserveCapacity(text.count)
     var isLineStart = true
     for byte in text {
-      if isLineStart, byte == 0x20 || byte == 0x09 { continue }
-      isLineStart = byte == 0x0A
+      if isLineStart, byte == ASCII.space || byte == ASCII.tab { continue }
+      isLineStart = byte == ASCII.newline
       result.append(byte)
     }
     return result

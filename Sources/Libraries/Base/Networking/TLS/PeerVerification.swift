@@ -118,7 +118,7 @@ extension TLSTrust {
 extension Certificate {
   /// Whether it is for a DNS name, an IP address or a URI. The common name is not looked at (RFC 6125 §6.4.4).
   func isFor(_ name: String) -> Bool {
-    if name.utf8.contains(0x3A), IPAddress(name) == nil { return uris.contains { $0.elementsEqual(name.utf8) } }
+    if name.utf8.contains(ASCII.colon), IPAddress(name) == nil { return uris.contains { $0.elementsEqual(name.utf8) } }
     if IPAddress(name) != nil { return X509_check_ip_asc(handle.pointer, name, 0) == 1 }
     let flags = UInt32(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
     return X509_check_host(handle.pointer, name, name.utf8.count, flags, nil) == 1

@@ -30,7 +30,7 @@ enum ServerNameSelection {
       let nameBytes = try? reader.uint16(), Int(nameBytes) == reader.remaining,
       (1...TLSLimits.hostNameBytesMax).contains(Int(nameBytes)),
       let name = try? reader.bytes(count: Int(nameBytes)),
-      name.allSatisfy({ $0 > 0x20 && $0 < 0x7F })
+      name.allSatisfy({ $0 > ASCII.space && $0 < ASCII.delete })
     else { return nil }
     return name.map(ASCII.lowercased)
   }

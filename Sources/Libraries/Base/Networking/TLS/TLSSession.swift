@@ -86,7 +86,7 @@ public final class TLSSession {
   private func ask(for serverName: String?) throws(TLSError) {
     guard let serverName, IPAddress(serverName) == nil else { return }
     let bytes = serverName.utf8
-    guard (1...TLSLimits.hostNameBytesMax).contains(bytes.count), bytes.allSatisfy({ $0 > 0x20 && $0 < 0x7F }),
+    guard (1...TLSLimits.hostNameBytesMax).contains(bytes.count), bytes.allSatisfy({ $0 > ASCII.space && $0 < ASCII.delete }),
       cossl_set_server_name(ssl, serverName) == 1
     else { throw .configuration("'\(serverName.prefix(80))' is not a host name") }
   }

@@ -2,7 +2,7 @@ import Primitives
 
 /// One line of the audit log: an object in JSON, with its members in the order in which they are added.
 public struct AuditLine: Sendable {
-  private var bytes: [UInt8] = [0x7B]
+  private var bytes: [UInt8] = [ASCII.leftBrace]
 
   /// - Parameters:
   ///   - event: what has happened.
@@ -34,26 +34,26 @@ public struct AuditLine: Sendable {
   /// A list of objects that have only texts.
   public mutating func add(_ name: String, _ objects: [KeyValuePairs<String, String>]) {
     begin(name)
-    bytes.append(0x5B)
+    bytes.append(ASCII.leftBracket)
     for (index, object) in objects.enumerated() {
       bytes += (index == 0 ? "{" : ",{").utf8
       var isFirst = true
       for (key, text) in object where !text.isEmpty {
-        if !isFirst { bytes.append(0x2C) }
+        if !isFirst { bytes.append(ASCII.comma) }
         isFirst = false
         JSONText.append(key, to: &bytes)
-        bytes.append(0x3A)
+        bytes.append(ASCII.colon)
         Self.append(Array(text.utf8), to: &bytes)
       }
-      bytes.append(0x7D)
+      bytes.append(ASCII.rightBrace)
     }
-    bytes.append(0x5D)
+    bytes.append(ASCII.rightBracket)
   }
 
   private mutating func begin(_ name: String) {
-    if bytes.count > 1 { bytes.append(0x2C) }
+    if bytes.count > 1 { bytes.append(ASCII.comma) }
     JSONText.append(name, to: &bytes)
-    bytes.append(0x3A)
+    bytes.append(ASCII.colon)
   }
 
   private static func append(_ text: [UInt8], to bytes: inout [UInt8]) {
@@ -62,5 +62,5 @@ public struct AuditLine: Sendable {
   }
 
   /// With its line end.
-  public var written: [UInt8] { bytes + [0x7D, 0x0A] }
+  public var written: [UInt8] { bytes + [ASCII.rightBrace, ASCII.newline] }
 }

@@ -154,12 +154,12 @@ public struct CallRecord: Sendable {
 
   private mutating func node(of path: Span<UInt8>, below root: Int32, isFolding: Bool) -> (Int32, isLonger: Bool)? {
     var node = root
-    guard path.count > 0, path[0] == 0x2F else { return (node, false) }
+    guard path.count > 0, path[0] == ASCII.slash else { return (node, false) }
     var start = 1
     var depth = 0
     while true {
       var end = start
-      while end < path.count, path[end] != 0x2F { end += 1 }
+      while end < path.count, path[end] != ASCII.slash { end += 1 }
       if depth == TelemetryLimits.callSegmentsMax { return (node, true) }
       depth += 1
       let segment = PathSegment(path, start..<end)

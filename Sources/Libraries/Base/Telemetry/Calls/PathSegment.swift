@@ -24,20 +24,22 @@ struct PathSegment {
       }
     }
     // A version, such as v1 or v2beta1.
-    let isVersion = segment.count > 1 && segment.count <= 8 && segment[0] | 0x20 == 0x76 && ASCII.isDigit(segment[1])
+    let isVersion =
+      segment.count > 1 && segment.count <= 8 && segment[0] | 0x20 == UInt8(ascii: "v") && ASCII.isDigit(segment[1])
     return !isVersion && (digits > 3 || digits * 2 > segment.count)
   }
 
   /// Letters and `-_.~:`; an operator of a policy's path, an escape or an address of mail has others.
   private static func isOfWords(_ byte: UInt8) -> Bool {
-    0x61...0x7A ~= byte | 0x20 || byte == 0x2D || byte == 0x5F || byte == 0x2E || byte == 0x7E || byte == 0x3A
+    ASCII.lowerA...ASCII.lowerZ ~= byte | 0x20 || byte == ASCII.hyphen || byte == ASCII.underscore || byte == ASCII.dot
+      || byte == ASCII.tilde || byte == ASCII.colon
   }
 
   private static func ending(of range: Range<Int>, in bytes: Span<UInt8>) -> Range<Int> {
     var start = range.upperBound
     while start > range.lowerBound, range.upperBound - start < 6 {
       start -= 1
-      if bytes[start] == 0x2E {
+      if bytes[start] == ASCII.dot {
         return range.upperBound - start > 1 ? start..<range.upperBound : range.upperBound..<range.upperBound
       }
       guard ASCII.isLowerAlphanumeric(bytes[start]) else { break }

@@ -130,11 +130,11 @@ public enum AccessLogEntry {
   private static func address(_ field: Int, _ text: [UInt8], to message: inout ProtobufWriter) {
     guard !text.isEmpty else { return }
     message.write(field) { address in
-      guard let colon = text.lastIndex(of: 0x3A), let port = parseDecimal(text[(colon + 1)...], max: 65_535) else {
+      guard let colon = text.lastIndex(of: ASCII.colon), let port = parseDecimal(text[(colon + 1)...], max: 65_535) else {
         return address.write(2) { pipe in pipe.text(1) { $0 += text } }
       }
       address.write(1) { socket in
-        socket.write(2, text[..<colon].filter { $0 != 0x5B && $0 != 0x5D })
+        socket.write(2, text[..<colon].filter { $0 != ASCII.leftBracket && $0 != ASCII.rightBracket })
         socket.write(3, port)
       }
     }
@@ -152,7 +152,7 @@ public enum AccessLogEntry {
         let subject = values.bytes(.certificate(.client, owner, .subject))
         if uris.isEmpty, subject.isEmpty { continue }
         tls.write(field) { properties in
-          for uri in uris.split(separator: 0x2C) { properties.write(1) { $0.write(1, uri) } }
+          for uri in uris.split(separator: ASCII.comma) { properties.write(1) { $0.write(1, uri) } }
           values.write(2, subject, to: &properties)
         }
       }

@@ -46,7 +46,7 @@ public enum ExportVerdict: Hashable, Sendable {
   /// The delay of a `google.rpc.RetryInfo` among a status' details; nil without one, and nil within where it says none.
   private static func delay(_ details: [UInt8]) -> Duration?? {
     // Some write it without padding.
-    let padded = details + Array(repeating: 0x3D, count: (4 - details.count % 4) % 4)
+    let padded = details + Array(repeating: ASCII.equals, count: (4 - details.count % 4) % 4)
     guard let bytes = Base64.decode(padded.span) else { return nil }
     var status = ProtobufReader(bytes[...])
     while let detail = try? status.next() {

@@ -30,7 +30,8 @@ extension [UInt8] {
   /// Ends the string in JSON whose quote stands before `start`.
   mutating func quote(from start: Int) {
     cut(from: start)
-    guard hasOther(than: { $0 >= 0x20 && $0 < 0x7F && $0 != 0x22 && $0 != 0x5C }, from: start) else { return append(0x22) }
+    guard hasOther(than: { $0 >= ASCII.space && $0 < ASCII.delete && $0 != ASCII.quote && $0 != ASCII.backslash }, from: start)
+    else { return append(ASCII.quote) }
     let text = String(decoding: self[start...], as: UTF8.self)
     removeSubrange((start - 1)...)
     JSONText.append(text, to: &self)

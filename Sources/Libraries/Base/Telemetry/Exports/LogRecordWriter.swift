@@ -19,7 +19,7 @@ public struct LogRecordWriter: Sendable {
   ) {
     var line: [UInt8] = []
     body.append(record, texts, to: &line)
-    if line.last == 0x0A { line.removeLast() }
+    if line.last == ASCII.newline { line.removeLast() }
     var object: [UInt8] = []
     labels?.append(record, texts, to: &object)
     OTLPMessage.appendRecord(

@@ -156,7 +156,7 @@ public struct SpanWriter: Sendable {
 
   private mutating func beginTag() -> (field: Int, name: Int) {
     guard form == .otlp else {
-      message.bytes.append(0x22)
+      message.bytes.append(ASCII.quote)
       return (0, message.bytes.count - 1)
     }
     let field = message.open(SpanField.attributes)
@@ -172,9 +172,9 @@ public struct SpanWriter: Sendable {
       message.close(tag.field)
     } else {
       message.bytes.quote(from: tag.name + 1)
-      message.bytes.append(0x3A)
+      message.bytes.append(ASCII.colon)
       quoted(value)
-      message.bytes.append(0x2C)
+      message.bytes.append(ASCII.comma)
     }
   }
 
@@ -185,7 +185,7 @@ public struct SpanWriter: Sendable {
   }
 
   private mutating func quoted(_ value: (inout [UInt8]) -> Void) {
-    message.bytes.append(0x22)
+    message.bytes.append(ASCII.quote)
     let start = message.bytes.count
     value(&message.bytes)
     message.bytes.quote(from: start)
@@ -199,7 +199,7 @@ public struct SpanWriter: Sendable {
       if hasFailed { message.write(SpanField.status) { $0.write(3, 2) } }
       closeSpan()
     case .zipkin:
-      if message.bytes.last == 0x2C { message.bytes.removeLast() }
+      if message.bytes.last == ASCII.comma { message.bytes.removeLast() }
       message.bytes += "}},".utf8
     }
   }

@@ -29,7 +29,9 @@ struct ExpressionScanner {
   }
 
   private mutating func skipBlanks() {
-    while position < bytes.count, [0x20, 0x09, 0x0A, 0x0D].contains(bytes[position]) { position += 1 }
+    while position < bytes.count, [ASCII.space, ASCII.tab, ASCII.newline, ASCII.carriageReturn].contains(bytes[position]) {
+      position += 1
+    }
   }
 
   mutating func take(_ sign: String) -> Bool {
@@ -49,8 +51,10 @@ struct ExpressionScanner {
     return false
   }
 
-  private static func isLetter(_ byte: UInt8) -> Bool { (0x61...0x7A).contains(byte | 0x20) || byte == 0x5F }
-  private static func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
+  private static func isLetter(_ byte: UInt8) -> Bool {
+    (ASCII.lowerA...ASCII.lowerZ).contains(byte | 0x20) || byte == ASCII.underscore
+  }
+  private static func isDigit(_ byte: UInt8) -> Bool { (ASCII.zero...ASCII.nine).contains(byte) }
 
   mutating func name() -> String? {
     skipBlanks()
@@ -89,14 +93,14 @@ struct ExpressionScanner {
     let start = position
     while position < bytes.count, Self.isDigit(bytes[position]) { position += 1 }
     guard position > start else { return nil }
-    let isWhole = !(position + 1 < bytes.count && bytes[position] == 0x2E && Self.isDigit(bytes[position + 1]))
+    let isWhole = !(position + 1 < bytes.count && bytes[position] == ASCII.dot && Self.isDigit(bytes[position + 1]))
     if !isWhole {
       position += 1
       while position < bytes.count, Self.isDigit(bytes[position]) { position += 1 }
     }
     let text = String(decoding: bytes[start..<position], as: UTF8.self)
     // Unsigned numbers have an ending in CEL.
-    if isWhole, position < bytes.count, bytes[position] | 0x20 == 0x75 { position += 1 }
+    if isWhole, position < bytes.count, bytes[position] | 0x20 == UInt8(ascii: "u") { position += 1 }
     if position < bytes.count, Self.isLetter(bytes[position]) { throw failure("a number ends with a letter") }
     let value = isWhole ? Int64(text).map { AttributeValue.int($0) } : Double(text).map { .double($0) }
     guard let value else { throw failure("\(text.prefix(40)) is too large") }
@@ -107,9 +111,11 @@ struct ExpressionScanner {
   mutating func string() throws(AttributeExpressionError) -> String? {
     skipBlanks()
     var start = position
-    let isRaw = start + 1 < bytes.count && bytes[start] | 0x20 == 0x72 && [0x22, 0x27].contains(bytes[start + 1])
+    let isRaw =
+      start + 1 < bytes.count && bytes[start] | 0x20 == UInt8(ascii: "r")
+      && [ASCII.quote, ASCII.apostrophe].contains(bytes[start + 1])
     if isRaw { start += 1 }
-    guard start < bytes.count, [0x22, 0x27].contains(bytes[start]) else { return nil }
+    guard start < bytes.count, [ASCII.quote, ASCII.apostrophe].contains(bytes[start]) else { return nil }
     let quote = bytes[start]
     position = start + 1
     var text: [UInt8] = []
@@ -117,7 +123,7 @@ struct ExpressionScanner {
       let byte = bytes[position]
       position += 1
       if byte == quote { return String(decoding: text, as: UTF8.self) }
-      if byte == 0x5C, !isRaw { text += try escaped() } else { text.append(byte) }
+      if byte == ASCII.backslash, !isRaw { text += try escaped() } else { text.append(byte) }
     }
     throw failure("a text has no closing quote")
   }
@@ -127,13 +133,13 @@ struct ExpressionScanner {
     let letter = bytes[position]
     position += 1
     switch letter {
-    case 0x5C, 0x22, 0x27, 0x60, 0x3F: return [letter]
-    case 0x6E: return [0x0A]
-    case 0x72: return [0x0D]
-    case 0x74: return [0x09]
-    case 0x78, 0x75:
-      let digits = bytes[position...].prefix(letter == 0x78 ? 2 : 4)
-      guard digits.count == (letter == 0x78 ? 2 : 4),
+    case ASCII.backslash, ASCII.quote, ASCII.apostrophe, ASCII.backtick, ASCII.questionMark: return [letter]
+    case UInt8(ascii: "n"): return [ASCII.newline]
+    case UInt8(ascii: "r"): return [ASCII.carriageReturn]
+    case UInt8(ascii: "t"): return [ASCII.tab]
+    case UInt8(ascii: "x"), UInt8(ascii: "u"):
+      let digits = bytes[position...].prefix(letter == UInt8(ascii: "x") ? 2 : 4)
+      guard digits.count == (letter == UInt8(ascii: "x") ? 2 : 4),
         digits.allSatisfy({ $0 < 0x80 && Character(UnicodeScalar($0)).isHexDigit }),
         let code = UInt32(String(decoding: digits, as: UTF8.self), radix: 16), let scalar = UnicodeScalar(code)
       else { throw failure("\\x and \\u are followed by two and four hexadecimal digits") }

@@ -30,7 +30,8 @@ extension CommandOperator {
   static func field(
     _ message: Message, _ written: String, hasQuery: Bool
   ) throws(CommandArgumentError) -> CommandOperator {
-    let names = written.utf8.map(ASCII.lowercased).split(separator: 0x3F, omittingEmptySubsequences: false).map(Array.init)
+    let names = written.utf8.map(ASCII.lowercased).split(separator: ASCII.questionMark, omittingEmptySubsequences: false).map(
+      Array.init)
     guard names.count <= 2 else { throw CommandArgumentError(reason: "names more than one other field") }
     for name in names where !isFieldName(name) {
       throw CommandArgumentError(reason: "names '\(String(decoding: name, as: UTF8.self).prefix(60))', which is no field name")
@@ -40,7 +41,7 @@ extension CommandOperator {
 
   /// A token, or the name of a pseudo-header (RFC 9110 5.6.2, RFC 9113 8.3).
   private static func isFieldName(_ name: [UInt8]) -> Bool {
-    let token = name.first == 0x3A ? name.dropFirst() : name[...]
+    let token = name.first == ASCII.colon ? name.dropFirst() : name[...]
     return !token.isEmpty && token.count <= TelemetryLimits.fieldNameBytesMax
       && token.allSatisfy { ASCII.isLowerAlphanumeric($0) || "!#$%&'*+-.^_`|~".utf8.contains($0) }
   }

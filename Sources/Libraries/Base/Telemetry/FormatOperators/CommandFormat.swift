@@ -22,13 +22,13 @@ public struct CommandFormat: Hashable, Sendable {
     var text: [UInt8] = []
     var rest = Array(value.utf8)[...]
     while let byte = rest.popFirst() {
-      guard byte == 0x25 else {
+      guard byte == ASCII.percent else {
         text.append(byte)
         continue
       }
-      if rest.first == 0x25 {
+      if rest.first == ASCII.percent {
         rest.removeFirst()
-        text.append(0x25)
+        text.append(ASCII.percent)
         continue
       }
       guard let written = Self.operatorText(&rest) else { return nil }
@@ -63,9 +63,9 @@ public struct CommandFormat: Hashable, Sendable {
     var isBracketed = false
     for (index, byte) in zip(rest.indices, rest) {
       switch byte {
-      case 0x28: isBracketed = true
-      case 0x29: isBracketed = false
-      case 0x25 where !isBracketed:
+      case ASCII.leftParenthesis: isBracketed = true
+      case ASCII.rightParenthesis: isBracketed = false
+      case ASCII.percent where !isBracketed:
         defer { rest = rest[(index + 1)...] }
         return String(decoding: rest[..<index], as: UTF8.self)
       default: break
@@ -149,7 +149,8 @@ extension CommandOperator {
   }
 
   private static func unknown(_ name: String, _ written: String) -> CommandProblem {
-    let isName = !name.isEmpty && name.utf8.allSatisfy { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) || $0 == 0x5F }
+    let isName =
+      !name.isEmpty && name.utf8.allSatisfy { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) || $0 == ASCII.underscore }
     guard isName else { return CommandProblem(written, "is no operator", hint: "write %% for a percent sign") }
     let near = Spelling.nearest(to: name, among: names).map { "did you mean '\($0)'?" }
     return CommandProblem(written, "is no operator that is known", hint: near)

@@ -23,7 +23,7 @@ public struct TimePattern: Hashable, Sendable {
     var text: [UInt8] = []
     var rest = Array(written.utf8)[...]
     while let byte = rest.popFirst() {
-      guard byte == 0x25 else {
+      guard byte == ASCII.percent else {
         text.append(byte)
         continue
       }
@@ -33,7 +33,7 @@ public struct TimePattern: Hashable, Sendable {
       pieces.append(piece)
     }
     if !text.isEmpty { pieces.append(.text(text)) }
-    guard !pieces.isEmpty, written.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else { return nil }
+    guard !pieces.isEmpty, written.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete }) else { return nil }
     self.pieces = pieces
   }
 
@@ -41,10 +41,11 @@ public struct TimePattern: Hashable, Sendable {
   private static func piece(_ rest: inout ArraySlice<UInt8>) -> Piece? {
     guard let first = rest.popFirst() else { return nil }
     switch first {
-    case 0x66: return .fraction(digits: 9, hasSeconds: false)
-    case 0x31...0x39: return rest.popFirst() == 0x66 ? .fraction(digits: Int(first - 0x30), hasSeconds: false) : nil
-    case 0x45: return extended(&rest)
-    case 0x4F: return rest.popFirst().flatMap { alternatives.contains($0) ? .directive($0) : nil }
+    case ASCII.lowerF: return .fraction(digits: 9, hasSeconds: false)
+    case UInt8(ascii: "1")...ASCII.nine:
+      return rest.popFirst() == ASCII.lowerF ? .fraction(digits: Int(first - ASCII.zero), hasSeconds: false) : nil
+    case UInt8(ascii: "E"): return extended(&rest)
+    case UInt8(ascii: "O"): return rest.popFirst().flatMap { alternatives.contains($0) ? .directive($0) : nil }
     default: return directives.contains(first) ? .directive(first) : nil
     }
   }
@@ -53,13 +54,14 @@ public struct TimePattern: Hashable, Sendable {
   private static func extended(_ rest: inout ArraySlice<UInt8>) -> Piece? {
     guard let first = rest.popFirst() else { return nil }
     switch first {
-    case 0x7A: return .offset
-    case 0x2A, 0x30...0x39:
+    case ASCII.lowerZ: return .offset
+    case ASCII.asterisk, ASCII.zero...ASCII.nine:
       guard let unit = rest.popFirst() else { return nil }
-      if unit == 0x59, first == 0x34 { return .directive(unit) }
-      if unit == 0x7A, first == 0x2A { return .offset }
-      guard unit == 0x53 || unit == 0x66 else { return nil }
-      return .fraction(digits: first == 0x2A ? 3 : min(9, Int(first) - 0x30), hasSeconds: unit == 0x53)
+      if unit == UInt8(ascii: "Y"), first == UInt8(ascii: "4") { return .directive(unit) }
+      if unit == ASCII.lowerZ, first == ASCII.asterisk { return .offset }
+      guard unit == UInt8(ascii: "S") || unit == ASCII.lowerF else { return nil }
+      return .fraction(
+        digits: first == ASCII.asterisk ? 3 : min(9, Int(first) - Int(ASCII.zero)), hasSeconds: unit == UInt8(ascii: "S"))
     default: return alternatives.contains(first) ? .directive(first) : nil
     }
   }
@@ -73,7 +75,7 @@ public struct TimePattern: Hashable, Sendable {
       case .directive(let directive): out += time.text(directive).utf8
       case .fraction(let digits, let hasSeconds):
         if hasSeconds { out += CivilTime.padded(time.second, 2).utf8 }
-        if hasSeconds, digits > 0 { out.append(0x2E) }
+        if hasSeconds, digits > 0 { out.append(ASCII.dot) }
         out += (CivilTime.padded(time.millisecond, 3) + "000000").utf8.prefix(digits)
       case .offset: out += zone.text(hasColon: true).utf8
       }

@@ -73,7 +73,7 @@ public struct ApplicationMetrics {
     var rest = text[...]
     while !rest.isEmpty {
       number += 1
-      let end = rest.firstIndex(of: 0x0A) ?? rest.endIndex
+      let end = rest.firstIndex(of: ASCII.newline) ?? rest.endIndex
       var line = TextLine(rest[..<end])
       rest = rest[min(end + 1, rest.endIndex)...]
       do throws(ReadingError) { try reader.read(&line) } catch {
@@ -88,7 +88,7 @@ public struct ApplicationMetrics {
   private mutating func read(_ line: inout TextLine) throws(ReadingError) {
     line.skipBlanks()
     if line.isAtEnd { return }
-    if line.skip(0x23) { return readComment(&line) }
+    if line.skip(ASCII.hash) { return readComment(&line) }
     guard let name = line.name() else { throw ReadingError("no metric's name") }
     let labels = try labels(of: &line)
     line.skipBlanks()
@@ -140,19 +140,21 @@ public struct ApplicationMetrics {
   private func labels(of line: inout TextLine) throws(ReadingError) -> [ApplicationFamily.Label] {
     var labels: [ApplicationFamily.Label] = []
     line.skipBlanks()
-    if line.skip(0x7B) {
+    if line.skip(ASCII.leftBrace) {
       while true {
         line.skipBlanks()
-        if line.skip(0x7D) { break }
+        if line.skip(ASCII.rightBrace) { break }
         guard let name = line.name() else { throw ReadingError("no label's name") }
         line.skipBlanks()
-        guard line.skip(0x3D) else { throw ReadingError("no '=' after the label \(name)") }
+        guard line.skip(ASCII.equals) else { throw ReadingError("no '=' after the label \(name)") }
         line.skipBlanks()
         guard let value = line.quoted() else { throw ReadingError("the value of the label \(name) is not in quotes") }
         guard labels.count < TelemetryLimits.applicationLabelsMax else { throw ReadingError("too many labels") }
         labels.append(ApplicationFamily.Label(identity.contains { $0.name == name } ? "exported_\(name)" : name, value))
         line.skipBlanks()
-        guard line.skip(0x2C) || line.isAt(0x7D) else { throw ReadingError("no ',' or '}' after the label \(name)") }
+        guard line.skip(ASCII.comma) || line.isAt(ASCII.rightBrace) else {
+          throw ReadingError("no ',' or '}' after the label \(name)")
+        }
       }
     }
     return labels + identity
@@ -168,7 +170,7 @@ private struct ReadingError: Error {
 private struct TextLine {
   private var bytes: ArraySlice<UInt8>
 
-  init(_ bytes: ArraySlice<UInt8>) { self.bytes = bytes.last == 0x0D ? bytes.dropLast() : bytes }
+  init(_ bytes: ArraySlice<UInt8>) { self.bytes = bytes.last == ASCII.carriageReturn ? bytes.dropLast() : bytes }
 
   var isAtEnd: Bool { bytes.isEmpty }
 
@@ -180,34 +182,34 @@ private struct TextLine {
     return true
   }
 
-  mutating func skipBlanks() { bytes = bytes.drop { $0 == 0x20 || $0 == 0x09 } }
+  mutating func skipBlanks() { bytes = bytes.drop { $0 == ASCII.space || $0 == ASCII.tab } }
 
   mutating func word() -> String {
-    let word = bytes.prefix { $0 != 0x20 && $0 != 0x09 }
+    let word = bytes.prefix { $0 != ASCII.space && $0 != ASCII.tab }
     bytes = bytes[word.endIndex...]
     return String(decoding: word, as: UTF8.self)
   }
 
   /// Letters, digits, underscores and colons, with no digit first.
   mutating func name() -> String? {
-    let name = bytes.prefix { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) || $0 == 0x5F || $0 == 0x3A }
-    guard let first = name.first, !(0x30...0x39).contains(first) else { return nil }
+    let name = bytes.prefix { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) || $0 == ASCII.underscore || $0 == ASCII.colon }
+    guard let first = name.first, !(ASCII.zero...ASCII.nine).contains(first) else { return nil }
     bytes = bytes[name.endIndex...]
     return String(decoding: name, as: UTF8.self)
   }
 
   /// Text in double quotes, without its escapes; nil where it has no end.
   mutating func quoted() -> String? {
-    guard skip(0x22) else { return nil }
+    guard skip(ASCII.quote) else { return nil }
     var value: [UInt8] = []
     while let byte = bytes.popFirst() {
-      if byte == 0x22 { return Exposition.shown(String(decoding: value, as: UTF8.self)) }
-      guard byte == 0x5C else {
+      if byte == ASCII.quote { return Exposition.shown(String(decoding: value, as: UTF8.self)) }
+      guard byte == ASCII.backslash else {
         value.append(byte)
         continue
       }
       guard let escaped = bytes.popFirst() else { return nil }
-      value.append(escaped == 0x6E ? 0x0A : escaped)
+      value.append(escaped == UInt8(ascii: "n") ? ASCII.newline : escaped)
     }
     return nil
   }
@@ -217,8 +219,8 @@ private struct TextLine {
     var text: [UInt8] = []
     var bytes = bytes
     while let byte = bytes.popFirst() {
-      if byte == 0x5C, let escaped = bytes.popFirst() {
-        text.append(escaped == 0x6E ? 0x0A : escaped)
+      if byte == ASCII.backslash, let escaped = bytes.popFirst() {
+        text.append(escaped == UInt8(ascii: "n") ? ASCII.newline : escaped)
       } else {
         text.append(byte)
       }

@@ -20,8 +20,8 @@ public enum ExpositionFormat: Hashable, Sendable {
   /// The one that the `Accept` header prefers, the first among equals; without one, 0.0.4.
   public init(accept: some Collection<UInt8>) {
     var best = (quality: -1, format: ExpositionFormat.prometheus)
-    for range in accept.split(separator: 0x2C) {
-      let parts = range.split(separator: 0x3B).map { Self.trimmedLowercase($0) }
+    for range in accept.split(separator: ASCII.comma) {
+      let parts = range.split(separator: ASCII.semicolon).map { Self.trimmedLowercase($0) }
       guard let type = parts.first else { continue }
       let format: ExpositionFormat
       switch type {
@@ -41,14 +41,14 @@ public enum ExpositionFormat: Hashable, Sendable {
   /// Whether a page is sent as gzip to a scraper with this `Accept-Encoding`. Messages name their labels only once.
   public func isCompressed(for encodings: some Collection<UInt8>) -> Bool {
     self != .protobuf
-      && encodings.split(separator: 0x2C).contains { encoding in
-        let parts = encoding.split(separator: 0x3B).map { Self.trimmedLowercase($0) }
+      && encodings.split(separator: ASCII.comma).contains { encoding in
+        let parts = encoding.split(separator: ASCII.semicolon).map { Self.trimmedLowercase($0) }
         return parts.first == "gzip" && parts.dropFirst().lazy.compactMap(Self.quality).first != 0
       }
   }
 
   private static func trimmedLowercase(_ bytes: some Collection<UInt8>) -> String {
-    String(decoding: bytes.filter { $0 != 0x20 && $0 != 0x09 }.map(ASCII.lowercased), as: UTF8.self)
+    String(decoding: bytes.filter { $0 != ASCII.space && $0 != ASCII.tab }.map(ASCII.lowercased), as: UTF8.self)
   }
 
   /// Thousandths of a `q=` parameter; nil for another parameter.

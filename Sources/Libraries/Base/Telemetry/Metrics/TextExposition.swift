@@ -39,7 +39,7 @@ struct TextExposition {
       out.append(contentsOf: "# HELP \(title) ".utf8)
       let text = Array(help.utf8)
       out.append(atMost: 2 * text.count) { [isOpenMetrics] in $0.write(escaping: text.span, quotes: isOpenMetrics) }
-      out.append(0x0A)
+      out.append(ASCII.newline)
     }
     out.append(contentsOf: "# TYPE \(title) \(type)\n".utf8)
   }
@@ -62,16 +62,16 @@ struct TextExposition {
       case .number(let value):
         appendName(plain, labels)
         appendNumber(value)
-        out.append(0x0A)
+        out.append(ASCII.newline)
       case .histogram(let counts, let sum):
         guard counts.count == bounds.starts.count - 1, let units = family.scale?.unitsPerShown else { continue }
         let count = append(bucket, labels, bounds, counts, series.exemplars)
         appendName(sumName, labels)
         appendNumber(Double(sum) / Double(units))
-        out.append(0x0A)
+        out.append(ASCII.newline)
         appendName(countName, labels)
         out.appendDecimal(count)
-        out.append(0x0A)
+        out.append(ASCII.newline)
       }
     }
     return family.series.count
@@ -115,7 +115,7 @@ struct TextExposition {
           let bound = (bounds.starts[index] + skipped)..<bounds.starts[index + 1]
           lines.write(bounds.text.span.extracting(bound))
           lines.write(decimal: cumulative)
-          lines.write(0x0A)
+          lines.write(ASCII.newline)
           length &+= bound.count &+ cumulative.decimalDigitCount &+ 1
         }
       }
@@ -123,7 +123,7 @@ struct TextExposition {
       guard showsExemplars, let exemplar = exemplars.first(where: { $0.bucket == first }) else { continue }
       out.removeLast()
       append(exemplar)
-      out.append(0x0A)
+      out.append(ASCII.newline)
     }
     gzip?.repeatLine(&out, cuts: cuts, name: name)
     cuts.removeAll(keepingCapacity: true)
@@ -162,17 +162,17 @@ struct TextExposition {
     var name = name
     var value = value
     // The format has no escape for control characters, and the page is read in terminals, too.
-    if value.utf8.contains(where: { $0 < 0x20 || $0 >= 0x7F }) {
+    if value.utf8.contains(where: { $0 < ASCII.space || $0 >= ASCII.delete }) {
       value = value.unicodeScalars.map { $0.steersTerminals && $0 != "\n" ? $0.escaped(asASCII: true) : String($0) }.joined()
     }
     name.withUTF8 { name in
       value.withUTF8 { value in
         out.append(atMost: name.count + 2 * value.count + 4) { label in
-          if !isFirst { label.write(0x2C) }
+          if !isFirst { label.write(ASCII.comma) }
           unsafe label.write(name.span)
           label.write("=\"")
           unsafe label.write(escaping: value.span, quotes: true)
-          label.write(0x22)
+          label.write(ASCII.quote)
         }
       }
     }
@@ -191,7 +191,7 @@ struct TextExposition {
   private mutating func appendName(_ name: [UInt8], _ labels: RepeatedText) {
     out.append(atMost: name.count + 1) { line in
       line.write(name.span)
-      line.write(labels.bytes.isEmpty ? 0x20 : 0x7B)
+      line.write(labels.bytes.isEmpty ? ASCII.space : ASCII.leftBrace)
     }
     if labels.bytes.isEmpty { return }
     append(labels: labels)
@@ -221,14 +221,14 @@ struct TextExposition {
       appendName(Array(sample.name.utf8), RepeatedText(takeText(from: start)))
       appendNumber(sample.value)
       if let milliseconds = sample.unixMilliseconds {
-        out.append(0x20)
+        out.append(ASCII.space)
         if isOpenMetrics {
           appendNumber(Double(milliseconds) / 1000)
         } else {
           out.append(contentsOf: String(milliseconds).utf8)
         }
       }
-      out.append(0x0A)
+      out.append(ASCII.newline)
     }
   }
 }
@@ -239,10 +239,10 @@ extension ByteCursor {
     var start = 0
     for index in text.indices {
       let byte = text[index]
-      guard byte == 0x5C || byte == 0x0A || byte == 0x22 && quotes else { continue }
+      guard byte == ASCII.backslash || byte == ASCII.newline || byte == ASCII.quote && quotes else { continue }
       write(text.extracting(start..<index))
-      write(0x5C)
-      write(byte == 0x0A ? 0x6E : byte)
+      write(ASCII.backslash)
+      write(byte == ASCII.newline ? UInt8(ascii: "n") : byte)
       start = index + 1
     }
     write(text.extracting(droppingFirst: start))

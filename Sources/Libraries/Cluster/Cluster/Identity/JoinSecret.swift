@@ -60,7 +60,7 @@ public struct JoinSecret: Sendable, Hashable {
   }
 
   private static func trimmed(_ text: [UInt8]) -> [UInt8] {
-    let isBlank: (UInt8) -> Bool = { $0 == 0x20 || (0x09...0x0D).contains($0) }
+    let isBlank: (UInt8) -> Bool = { $0 == ASCII.space || (ASCII.tab...ASCII.carriageReturn).contains($0) }
     return Array(text.drop(while: isBlank).reversed().drop(while: isBlank).reversed())
   }
 
@@ -81,7 +81,7 @@ public struct JoinSecret: Sendable, Hashable {
     if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try createDirectories(String(path[..<slash])) }
   }
 
-  func write(to path: String) throws(FileError) { try replaceFile(path, with: bytes + [0x0A], mode: 0o600) }
+  func write(to path: String) throws(FileError) { try replaceFile(path, with: bytes + [ASCII.newline], mode: 0o600) }
 
   /// Whether both are one secret, whatever else their files could mean.
   func isSame(as other: JoinSecret) -> Bool { constantTimeEqual(bytes, other.bytes) }

@@ -115,9 +115,9 @@ public struct JoinTokenText: Hashable, Sendable {
 
   /// Reads a token; the error says what is wrong with it in words.
   public init(parsing text: String) throws(FileError) {
-    let blank: (UInt8) -> Bool = { $0 == 0x20 || (0x09...0x0D).contains($0) }
+    let blank: (UInt8) -> Bool = { $0 == ASCII.space || (ASCII.tab...ASCII.carriageReturn).contains($0) }
     // A token may be wrapped over lines, and followed by the advice that `token create` prints.
-    let lines = text.utf8.split(separator: 0x0A).map { $0.filter { !blank($0) } }
+    let lines = text.utf8.split(separator: ASCII.newline).map { $0.filter { !blank($0) } }
     let digits = Array(lines.prefix { !$0.starts(with: "Token".utf8) }.joined())
     guard digits.count <= ClusterLimits.tokenTextBytesMax, digits.starts(with: Self.prefix.utf8),
       let bytes = Self.bytes(of: digits.dropFirst(Self.prefix.utf8.count)), bytes.count > 4,

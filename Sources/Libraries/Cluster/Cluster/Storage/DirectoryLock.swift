@@ -30,6 +30,6 @@ public final class DirectoryLock {
     var bytes = [UInt8](repeating: 0, count: 20)
     let count = pread(descriptor, &bytes, bytes.count, 0)
     guard count > 0 else { return nil }
-    return parseDecimal(bytes[..<count].prefix { $0 != 0x0A }, max: UInt64(Int32.max)).map { Int($0) }
+    return parseDecimal(bytes[..<count].prefix { $0 != ASCII.newline }, max: UInt64(Int32.max)).map { Int($0) }
   }
 }

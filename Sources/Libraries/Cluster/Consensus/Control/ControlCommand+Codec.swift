@@ -153,7 +153,7 @@ extension ByteReader {
   /// A host name in lower-case ASCII, so that equal strings are equal bytes.
   mutating func hostName() throws(ByteError) -> String {
     let host = try string(max: ControlLimits.keyFieldBytesMax)
-    let isPlain = host.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && !(0x41...0x5A).contains($0) }
+    let isPlain = host.utf8.allSatisfy { $0 > ASCII.space && $0 < ASCII.delete && !(ASCII.upperA...ASCII.upperZ).contains($0) }
     guard isPlain, !host.isEmpty else { throw .malformed }
     return host
   }

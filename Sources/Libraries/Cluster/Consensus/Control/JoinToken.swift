@@ -11,8 +11,8 @@ public struct JoinTokenID: Hashable, Comparable, Sendable, CustomStringConvertib
     var number: UInt64 = 0
     for byte in text.utf8 {
       switch byte {
-      case 0x30...0x39: number = number << 4 | UInt64(byte - 0x30)
-      case 0x61...0x66: number = number << 4 | UInt64(byte - 0x57)
+      case ASCII.zero...ASCII.nine: number = number << 4 | UInt64(byte - ASCII.zero)
+      case ASCII.lowerA...ASCII.lowerF: number = number << 4 | UInt64(byte - ASCII.lowerA + 10)
       default: return nil
       }
     }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The trust domains of a cluster's workloads. Nodes keep the domain of the cluster file for their own certificates, so that links,
 /// rows and join tokens do not depend on a renaming.
 public struct WorkloadDomains: Sendable, Hashable {
@@ -13,7 +15,7 @@ public struct WorkloadDomains: Sendable, Hashable {
 
   public init(in control: ControlState, nodeDomain: String) {
     let bytes: [UInt8] = control.auxiliary.mesh[Self.kind][Self.key]?.bytes ?? []
-    let names: [String] = bytes.split(separator: 0x20).map { String(decoding: $0, as: UTF8.self) }
+    let names: [String] = bytes.split(separator: ASCII.space).map { String(decoding: $0, as: UTF8.self) }
     current = names.first ?? nodeDomain
     all = Set(names + [nodeDomain])
   }

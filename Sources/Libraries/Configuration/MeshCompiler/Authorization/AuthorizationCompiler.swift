@@ -145,7 +145,7 @@ struct TrustDomainNames: Hashable {
 
   /// Values that a principal may have where a policy names `principal`.
   func principals(_ principal: String) -> [String] {
-    guard let slash = principal.utf8.firstIndex(of: 0x2F) else { return [principal] }
+    guard let slash = principal.utf8.firstIndex(of: ASCII.slash) else { return [principal] }
     let domain = String(principal[..<slash])
     let rest = principal[slash...]
     if domain == "*" { return [principal] }

@@ -85,7 +85,8 @@ struct RuleTests {
       case .principal: matches += trustDomains.principals(value).map(Self.text)
       case .trustDomain: matches += trustDomains.domains(value).map(Self.text)
       case .namespace: matches.append(Self.parts(value))
-      case .serviceAccount: matches.append(.exact(Array((value.utf8.contains(0x2F) ? value : "\(namespace)/\(value)").utf8)))
+      case .serviceAccount:
+        matches.append(.exact(Array((value.utf8.contains(ASCII.slash) ? value : "\(namespace)/\(value)").utf8)))
       case .sourceAddress, .remoteAddress, .destinationAddress:
         guard let block = AddressBlock(value) else { return nil }
         matches.append(.block(block))
@@ -105,15 +106,15 @@ struct RuleTests {
   /// One `*` may stand at the start or the end.
   static func text(_ value: String) -> ValueMatch {
     let bytes = Array(value.utf8)
-    if bytes == [0x2A] { return .present }
-    if bytes.first == 0x2A { return .suffix(Array(bytes.dropFirst())) }
-    if bytes.last == 0x2A { return .prefix(Array(bytes.dropLast())) }
+    if bytes == [ASCII.asterisk] { return .present }
+    if bytes.first == ASCII.asterisk { return .suffix(Array(bytes.dropFirst())) }
+    if bytes.last == ASCII.asterisk { return .prefix(Array(bytes.dropLast())) }
     return .exact(bytes)
   }
 
   /// A `*` may stand anywhere.
   private static func parts(_ value: String) -> ValueMatch {
-    let parts = value.utf8.split(separator: 0x2A, omittingEmptySubsequences: false).map(Array.init)
+    let parts = value.utf8.split(separator: ASCII.asterisk, omittingEmptySubsequences: false).map(Array.init)
     return parts.count == 1 ? .exact(parts[0]) : parts.allSatisfy(\.isEmpty) ? .present : .parts(parts)
   }
 }

@@ -222,7 +222,7 @@ extension GatewayAPI {
     /// The whole path, whatever part of it matched.
     private static func whole(_ path: String) -> RewritePolicy.URI? {
       guard let everything = try? Pattern("^.*$") else { return nil }
-      let substitution = path.utf8.flatMap { $0 == 0x5C ? [0x5C, 0x5C] : [$0] }
+      let substitution = path.utf8.flatMap { $0 == ASCII.backslash ? [ASCII.backslash, ASCII.backslash] : [$0] }
       return .regex(everything, substitution: substitution)
     }
 
@@ -250,7 +250,7 @@ extension GatewayAPI {
     private static func cors(_ written: CORS) -> CORSPolicy {
       let origins = written.origins.compactMap { origin -> StringMatch? in
         if origin == "*" { return .present }
-        guard origin.utf8.contains(0x2A) else { return .exact(Array(origin.utf8)) }
+        guard origin.utf8.contains(ASCII.asterisk) else { return .exact(Array(origin.utf8)) }
         let pattern = origin.split(separator: "*", omittingEmptySubsequences: false).map { Pattern.quoted(String($0)) }
         return (try? Pattern(pattern.joined(separator: ".*"))).map { .regex($0) }
       }

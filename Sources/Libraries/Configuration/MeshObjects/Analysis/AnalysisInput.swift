@@ -164,7 +164,7 @@ public struct AnalysisInput {
 
   /// The object that `name`, or `namespace/name`, means from within a namespace.
   func find(_ kind: AnalyzedKind, _ name: String, from namespace: String) -> AnalyzedResource? {
-    let full = name.utf8.contains(0x2F) || namespace.isEmpty ? name : "\(namespace)/\(name)"
+    let full = name.utf8.contains(ASCII.slash) || namespace.isEmpty ? name : "\(namespace)/\(name)"
     return places["\(kind) \(full)"].flatMap { byKind[kind]?[$0] }
   }
 

@@ -80,7 +80,7 @@ enum AnnotationAnalysis {
   }
   @Sendable private static func portsOrAll(_ text: String) -> String? { text == "*" ? nil : ports(text) }
   @Sendable private static func blocks(_ text: String) -> String? {
-    items(text).first { !$0.utf8.contains(0x2F) || !AddressForm.isBlock($0) }.map {
+    items(text).first { !$0.utf8.contains(ASCII.slash) || !AddressForm.isBlock($0) }.map {
       "of which '\($0)' is no block of addresses"
     }
   }

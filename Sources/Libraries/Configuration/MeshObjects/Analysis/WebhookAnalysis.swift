@@ -114,7 +114,7 @@ enum WebhookAnalysis {
 
   /// The host of a URL, without brackets and port.
   private static func host(of url: String) -> String? {
-    guard let start = url.utf8.firstIndex(of: 0x3A), url[start...].hasPrefix("://") else { return nil }
+    guard let start = url.utf8.firstIndex(of: ASCII.colon), url[start...].hasPrefix("://") else { return nil }
     let authority = url[url.index(start, offsetBy: 3)...].prefix { $0 != "/" && $0 != "?" }
     if authority.hasPrefix("[") { return String(authority.dropFirst().prefix { $0 != "]" }) }
     return String(authority.prefix { $0 != ":" })

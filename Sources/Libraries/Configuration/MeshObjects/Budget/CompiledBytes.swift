@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 // The size of one compiled copy of what is written. Bodies and lists that the copies of a snapshot share count too: xDS spells them out.
@@ -8,7 +9,7 @@ private func patternBytes(_ text: String) -> Int {
 
 /// Operators such as `%REQ(x)%` are parts of their own.
 private func headerBytes(_ name: String, _ value: String) -> Int {
-  BudgetLimits.text * (1 + value.utf8.count { $0 == 0x25 }) + name.utf8.count + 2 * value.utf8.count
+  BudgetLimits.text * (1 + value.utf8.count { $0 == ASCII.percent }) + name.utf8.count + 2 * value.utf8.count
 }
 
 extension [String] {

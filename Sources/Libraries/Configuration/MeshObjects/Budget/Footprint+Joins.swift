@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// The footprints of objects that select others by labels, or have Secrets and ConfigMaps parsed for them.
@@ -13,7 +14,7 @@ extension Footprint.Draft {
   mutating func add(_ secret: Secret, _ key: ObjectKey) {
     addAuthorities(bytes: secret.authorities?.count ?? 0, key)
     count(.certificates, in: Self.scope(key), (secret.certificateChain?.count ?? 0) + (secret.privateKey?.count ?? 0))
-    let users: Int = secret.data[".htpasswd"]?.count { $0 == 0x0A } ?? 0
+    let users: Int = secret.data[".htpasswd"]?.count { $0 == ASCII.newline } ?? 0
     count(.credentials, in: Self.scope(key), secret.data.values.sum(\.count) + (secret.data.count + users) * BudgetLimits.text)
   }
 

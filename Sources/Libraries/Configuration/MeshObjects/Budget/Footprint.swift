@@ -1,3 +1,5 @@
+import Primitives
+
 /// What one object adds to the size of a snapshot, in bytes, told without looking at any other object.
 ///
 /// Where the compiler builds something for each pair of two objects' items, both objects have a term of the same product:
@@ -109,14 +111,14 @@ final class Footprint: Sendable {
   static func wildcard(above host: String) -> String? {
     if host == "*" { return nil }
     let own = host.utf8.starts(with: "*.".utf8) ? host.utf8.dropFirst(2) : host.utf8[...]
-    let dots = own.indices.filter { own[$0] == 0x2E }
+    let dots = own.indices.filter { own[$0] == ASCII.dot }
     guard let dot = dots.suffix(BudgetLimits.wildcardLabelsMax).first else { return "*" }
     return "*" + host[dot...]
   }
 
   /// The name under which a host or wildcard counts: one that `wildcard(above:)` gives for all that it covers.
   static func name(_ host: String) -> String {
-    guard host.utf8.first == 0x2A else { return host }
+    guard host.utf8.first == ASCII.asterisk else { return host }
     return wildcard(above: "x" + host.dropFirst()) ?? host
   }
 }

@@ -26,12 +26,12 @@ enum DurationForm {
     let whole = rest.prefix(while: ASCII.isDigit)
     rest = rest.dropFirst(whole.count)
     var fraction: Substring.UTF8View = rest.prefix(0)
-    if rest.first == 0x2E {
+    if rest.first == ASCII.dot {
       fraction = rest.dropFirst().prefix(while: ASCII.isDigit)
       rest = rest.dropFirst(1 + fraction.count)
     }
     guard whole.count + fraction.count > 0 else { return nil }
-    let letters = rest.prefix { !ASCII.isDigit($0) && $0 != 0x2E }
+    let letters = rest.prefix { !ASCII.isDigit($0) && $0 != ASCII.dot }
     rest = rest.dropFirst(letters.count)
     let unit = Substring(letters)
     guard let nanoseconds = units.first(where: { $0.suffix == unit })?.nanoseconds else { return nil }
@@ -47,7 +47,7 @@ enum DurationForm {
     var numerator: Int64 = 0
     var denominator: Int64 = 1
     for digit in digits.prefix(15) {
-      numerator = numerator * 10 + Int64(digit - 0x30)
+      numerator = numerator * 10 + Int64(digit - ASCII.zero)
       denominator *= 10
     }
     let (high, low) = unit.multipliedFullWidth(by: numerator)

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The way from an object's root to a field: `spec.http[0].match[1].uri`.
 public struct FieldPath: Hashable, Sendable, CustomStringConvertible {
   enum Step: Hashable, Sendable {
@@ -42,7 +44,7 @@ public struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     for step in steps {
       switch step {
       case .index(let index): text += "[\(index)]"
-      case .field(let name) where name.utf8.contains(0x2E) || name.utf8.contains(0x5B): text += "[\(name)]"
+      case .field(let name) where name.utf8.contains(ASCII.dot) || name.utf8.contains(ASCII.leftBracket): text += "[\(name)]"
       case .field(let name): text += text.isEmpty ? name : ".\(name)"
       case .written(let path): text += path
       }

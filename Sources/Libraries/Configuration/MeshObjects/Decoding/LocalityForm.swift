@@ -1,3 +1,5 @@
+import Primitives
+
 /// Lists of localities as `distribute` writes them: `region/zone/subzone`, of which the end may be missing or `*`.
 package enum LocalityForm {
   /// Whether `a` has more parts than `b`: the narrower of two that overlap.
@@ -11,7 +13,7 @@ package enum LocalityForm {
     for locality in localities {
       let parts = locality.split(separator: "/", maxSplits: 2, omittingEmptySubsequences: false)
       if parts.contains(where: \.isEmpty) { return "'\(locality.prefix(80))' has an empty region, zone or subzone" }
-      let stars = locality.utf8.count { $0 == 0x2A }
+      let stars = locality.utf8.count { $0 == ASCII.asterisk }
       if stars > 1 || stars == 1 && !locality.hasSuffix("*") {
         return "'\(locality.prefix(80))': one '*' may stand, at the end"
       }

@@ -9,8 +9,8 @@ package enum NameForm {
   package static func isSubdomain(_ text: String) -> Bool {
     guard !text.isEmpty, text.utf8.count <= ConfigLimits.subdomainBytesMax else { return false }
     return text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { word in
-      word.utf8.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == 0x2D } && !word.isEmpty
-        && word.utf8.first != 0x2D && word.utf8.last != 0x2D
+      word.utf8.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == ASCII.hyphen } && !word.isEmpty
+        && word.utf8.first != ASCII.hyphen && word.utf8.last != ASCII.hyphen
     }
   }
 
@@ -20,7 +20,8 @@ package enum NameForm {
   private static func isHostLabel(_ text: Substring) -> Bool {
     let bytes = text.utf8
     guard (1...63).contains(bytes.count), let first = bytes.first, let last = bytes.last else { return false }
-    return isAlphanumeric(first) && isAlphanumeric(last) && bytes.allSatisfy { isAlphanumeric($0) || $0 == 0x2D || $0 == 0x5F }
+    return isAlphanumeric(first) && isAlphanumeric(last)
+      && bytes.allSatisfy { isAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.underscore }
   }
 
   /// A DNS name in any case, a trailing dot allowed.
@@ -54,7 +55,7 @@ package enum NameForm {
     let bytes = text.utf8
     guard (1...63).contains(bytes.count), let first = bytes.first, let last = bytes.last else { return false }
     return isAlphanumeric(first) && isAlphanumeric(last)
-      && bytes.allSatisfy { isAlphanumeric($0) || $0 == 0x2D || $0 == 0x5F || $0 == 0x2E }
+      && bytes.allSatisfy { isAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.underscore || $0 == ASCII.dot }
   }
 
   /// An HTTP field name (RFC 9110 token).

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Unix sockets in configuration.
 enum SocketForm {
   /// What is wrong with `unix://` and a path, or with `unix://@` and an abstract name; nil when nothing is.
@@ -6,7 +8,7 @@ enum SocketForm {
     if path.count > ConfigLimits.socketPathBytesMax {
       return "the path is longer than \(ConfigLimits.socketPathBytesMax) bytes"
     }
-    guard path.count > 1, path.first == 0x2F || path.first == 0x40, !path.contains(0) else {
+    guard path.count > 1, path.first == ASCII.slash || path.first == ASCII.at, !path.contains(0) else {
       return "write unix:///path, or unix://@name for an abstract socket"
     }
     return nil

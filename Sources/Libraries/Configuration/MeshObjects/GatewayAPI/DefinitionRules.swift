@@ -106,7 +106,8 @@ extension GatewayAPI {
     /// `example.com/name`
     private static func isPrefixedName(_ text: String) -> Bool {
       let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
-      return parts.count == 2 && NameForm.isSubdomain(parts[0]) && parts[1].utf8.allSatisfy { isPathByte($0) || $0 == 0x25 }
+      return parts.count == 2 && NameForm.isSubdomain(parts[0])
+        && parts[1].utf8.allSatisfy { isPathByte($0) || $0 == ASCII.percent }
     }
 
     private static func isOrigin(_ text: String) -> Bool {

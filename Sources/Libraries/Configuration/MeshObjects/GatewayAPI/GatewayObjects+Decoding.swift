@@ -6,7 +6,7 @@ extension GatewayAPI.GatewayClass: FieldDecodable {
     _ = fields.string("description")
     parameters = fields.parameters("Gateways of this class")
     fields.note("parametersRef", "no parameter is read")
-    if !controllerName.isEmpty && !controllerName.utf8.contains(0x2F) {
+    if !controllerName.isEmpty && !controllerName.utf8.contains(ASCII.slash) {
       fields.error("controllerName", "must be of the form domain/path")
     }
   }

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 extension GatewayAPI {
@@ -196,12 +197,12 @@ package enum PEMForm {
 
   /// Whether a block whose label ends in `label` begins and ends, with lines of base64 between.
   static func holds(_ text: [UInt8], _ label: String) -> Bool {
-    let lines = text.split(separator: 0x0A).map { $0.last == 0x0D ? $0.dropLast() : $0 }
+    let lines = text.split(separator: ASCII.newline).map { $0.last == ASCII.carriageReturn ? $0.dropLast() : $0 }
     guard let begin = lines.firstIndex(where: { isLine($0, "-----BEGIN ", label) }),
       let end = lines[begin...].firstIndex(where: { isLine($0, "-----END ", label) }), end > begin + 1
     else { return false }
     return lines[(begin + 1)..<end].allSatisfy { line in
-      line.allSatisfy { NameForm.isAlphanumeric($0) || [0x2B, 0x2F, 0x3D].contains($0) }
+      line.allSatisfy { NameForm.isAlphanumeric($0) || [ASCII.plus, ASCII.slash, ASCII.equals].contains($0) }
     }
   }
 

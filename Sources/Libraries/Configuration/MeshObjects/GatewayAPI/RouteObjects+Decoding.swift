@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 extension GatewayAPI.RouteParents {
@@ -268,7 +269,9 @@ extension GatewayAPI.GRPCRoute: FieldDecodable {
         guard let value else { continue }
         if kind == .regex {
           fields.checkPattern(name, value)
-        } else if !value.utf8.allSatisfy({ NameForm.isAlphanumeric($0) || $0 == 0x5F || $0 == 0x2E && name == "service" }) {
+        } else if !value.utf8.allSatisfy({
+          NameForm.isAlphanumeric($0) || $0 == ASCII.underscore || $0 == ASCII.dot && name == "service"
+        }) {
           fields.error(name, "'\(value.prefix(80))' is not a gRPC \(name) name")
         }
       }

@@ -1,3 +1,5 @@
+import Primitives
+
 extension GatewayAPI {
   /// `sessionPersistence` of a rule.
   public struct Session: Hashable, Sendable {
@@ -35,7 +37,9 @@ extension GatewayAPI.Session: FieldDecodable {
       name = fields.text("name")
       path = fields.text("path") ?? "/"
       lifetime = fields.name("lifetimeType")
-      if !path.hasPrefix("/") || path.utf8.count > 1024 || !path.utf8.allSatisfy({ (0x21...0x7E).contains($0) && $0 != 0x3B }) {
+      if !path.hasPrefix("/") || path.utf8.count > 1024
+        || !path.utf8.allSatisfy({ (ASCII.exclamationMark...ASCII.tilde).contains($0) && $0 != ASCII.semicolon })
+      {
         fields.error("path", "'\(path.prefix(80))' is not the path of a cookie")
       }
     }

@@ -279,6 +279,6 @@ extension UTCTime {
   fileprivate static func text(seconds: Int64) -> String {
     var bytes: [UInt8] = []
     append(milliseconds: UInt64(max(0, seconds)) &* 1000, to: &bytes)
-    return String(decoding: bytes.prefix(19) + [0x5A], as: UTF8.self)
+    return String(decoding: bytes.prefix(19) + [ASCII.upperZ], as: UTF8.self)
   }
 }

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 extension MeshObject {
@@ -22,7 +23,8 @@ extension MeshObject {
     }
     guard closed > 0 else { return self }
     // Objects are compared by their text, which blanks change and leave JSON.
-    return MeshObject(key: key, meta: meta, spec: changed, canonical: canonical + [UInt8](repeating: 0x20, count: closed))
+    return MeshObject(
+      key: key, meta: meta, spec: changed, canonical: canonical + [UInt8](repeating: ASCII.space, count: closed))
   }
 }
 

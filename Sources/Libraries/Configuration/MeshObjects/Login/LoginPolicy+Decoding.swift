@@ -234,7 +234,7 @@ extension LoginPolicy.OpenID: FieldDecodable {
   /// A path that is canonical under every normalization, and can stand in a cookie's attribute.
   private static func isPath(_ text: String) -> Bool {
     text.hasPrefix("/") && (2...256).contains(text.utf8.count) && !text.contains("//")
-      && text.utf8.allSatisfy { $0 == 0x2F || PercentEscape.isUnreserved($0) }
+      && text.utf8.allSatisfy { $0 == ASCII.slash || PercentEscape.isUnreserved($0) }
       && !text.split(separator: "/").contains { $0 == "." || $0 == ".." }
   }
 

@@ -8,14 +8,16 @@ package struct PasswordFile {
 
   package init(_ bytes: [UInt8]) {
     let text: [UInt8] = (try? SavedText.utf8(bytes)) ?? bytes
-    for (index, written) in text.split(separator: 0x0A, omittingEmptySubsequences: false).enumerated() {
+    for (index, written) in text.split(separator: ASCII.newline, omittingEmptySubsequences: false).enumerated() {
       let line: ArraySlice<UInt8> = written.withoutBlanksAround
-      if line.isEmpty || line.first == 0x23 { continue }
+      if line.isEmpty || line.first == ASCII.hash { continue }
       // nginx allows a comment in a third field.
-      let parts: [String] = line.split(separator: 0x3A, omittingEmptySubsequences: false).map {
+      let parts: [String] = line.split(separator: ASCII.colon, omittingEmptySubsequences: false).map {
         String(decoding: $0, as: UTF8.self)
       }
-      guard parts.count >= 2, !parts[0].isEmpty, line.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }), Self.isHash(parts[1]) else {
+      guard parts.count >= 2, !parts[0].isEmpty, line.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete }),
+        Self.isHash(parts[1])
+      else {
         unusableLines.append(index + 1)
         continue
       }
@@ -41,8 +43,8 @@ package struct PasswordFile {
 extension ArraySlice<UInt8> {
   /// `echo` and editors end a value with a line break.
   var withoutBlanksAround: ArraySlice<UInt8> {
-    var rest: ArraySlice<UInt8> = drop { $0 <= 0x20 }
-    while let last = rest.last, last <= 0x20 { rest.removeLast() }
+    var rest: ArraySlice<UInt8> = drop { $0 <= ASCII.space }
+    while let last = rest.last, last <= ASCII.space { rest.removeLast() }
     return rest
   }
 }

@@ -75,7 +75,7 @@ private struct StampedDocument {
   init?(_ bytes: [UInt8]) {
     guard let document = YAMLParser.parse(bytes).documents.first, case .mapping(let entries) = document.value,
       case .mapping(let metadata)? = document["metadata"]?.value, case .string(let version)? = document["apiVersion"]?.value,
-      version.utf8.contains(0x2F)
+      version.utf8.contains(ASCII.slash)
     else { return nil }
     stamp = ObjectStamp(of: document)
     created = stamp.creation(of: document)

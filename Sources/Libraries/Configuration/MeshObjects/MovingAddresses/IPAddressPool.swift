@@ -125,7 +125,9 @@ extension L2Advertisement: FieldDecodable {
     fields.note("preferredNodeSelectors", "all nodes that nodeSelectors admit rank alike")
     // IFNAMSIZ, and the kernel's dev_valid_name.
     for (index, name) in interfaces.enumerated()
-    where !(1...15).contains(name.utf8.count) || name.utf8.contains(where: { $0 <= 0x20 || $0 == 0x2F || $0 == 0x3A }) {
+    where !(1...15).contains(name.utf8.count)
+      || name.utf8.contains(where: { $0 <= ASCII.space || $0 == ASCII.slash || $0 == ASCII.colon })
+    {
       fields.report.error(
         (fields.path / "interfaces")[index], "'\(name.prefix(80))' is not the name of an interface", hint: "see: ip link")
     }

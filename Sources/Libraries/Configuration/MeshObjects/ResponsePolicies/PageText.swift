@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// Finds Envoy's operators in the body of an error page, such as `%RESPONSE_CODE%`. Envoy refuses any other single `%`. Here it stays,
@@ -33,14 +34,16 @@ enum PageText {
   /// Capitals up to the next `%`, perhaps with an argument and a length. Two of them are a percent-encoded byte.
   private static func operatorText(atStartOf rest: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
     let window = rest.prefix(ResponsePolicyLimits.operatorBytes)
-    let name = window.prefix { (0x41...0x5A).contains($0) || $0 == 0x5F || (0x30...0x39).contains($0) }
-    guard name.count > 2, name.first.map({ $0 >= 0x41 }) == true else { return nil }
+    let name = window.prefix {
+      (ASCII.upperA...ASCII.upperZ).contains($0) || $0 == ASCII.underscore || (ASCII.zero...ASCII.nine).contains($0)
+    }
+    guard name.count > 2, name.first.map({ $0 >= ASCII.upperA }) == true else { return nil }
     var end = name.endIndex
     if window[end...].first == UInt8(ascii: "(") {
       guard let close = window[end...].firstIndex(of: UInt8(ascii: ")")) else { return nil }
       end = close + 1
     }
-    end = window[end...].prefix { (0x30...0x3A).contains($0) }.endIndex
+    end = window[end...].prefix { (ASCII.zero...ASCII.colon).contains($0) }.endIndex
     return window[end...].first == percent ? window[..<end] : nil
   }
 }

@@ -27,7 +27,7 @@ struct OverrideFields: FieldDecodable {
     case .prefix?: fields.report.error(place / "path" / "type", "only ReplaceFullPath is supported")
     case nil: break
     }
-    if let path, !path.hasPrefix("/") || path.utf8.contains(where: { $0 == 0x20 || $0 == 0x23 }) {
+    if let path, !path.hasPrefix("/") || path.utf8.contains(where: { $0 == ASCII.space || $0 == ASCII.hash }) {
       fields.report.error(place / "path" / "replaceFullPath", "a path begins with / and has neither blanks nor #")
     }
     if redirect.status > 302 { fields.report.error(place / "statusCode", "must be 301 or 302") }

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// How far the objects of a team's namespace may reach. Validation tells their author, and the compiler enforces the same, since
@@ -60,7 +61,7 @@ package struct TeamReach {
 
   /// Whether only the team may see a Service. An alias would lead others elsewhere; a headless one takes calls to its hosts' addresses.
   package func keepsPrivate(_ service: KubernetesService) -> Bool {
-    service.isHeadless || service.externalName.map { !$0.utf8.contains(0x2E) || !owns($0) } ?? false
+    service.isHeadless || service.externalName.map { !$0.utf8.contains(ASCII.dot) || !owns($0) } ?? false
   }
 }
 

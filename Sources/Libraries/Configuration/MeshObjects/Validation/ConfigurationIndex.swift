@@ -130,7 +130,7 @@ public struct ConfigurationIndex: Sendable {
   func definitions(ofHost host: String) -> [ObjectKey] {
     var found = definers[.host(host)] ?? []
     for pattern in HostName.wildcards(covering: host) { found.formUnion(definers[.host(pattern)] ?? []) }
-    if host.utf8.first == 0x2A {
+    if host.utf8.first == ASCII.asterisk {
       for case (.host(let other), let keys) in definers where HostName.covers(host, other) { found.formUnion(keys) }
     }
     return found.sorted()
@@ -145,7 +145,7 @@ public struct ConfigurationIndex: Sendable {
     var found: Set<ObjectKey> = []
     for name in defined(by: object) {
       found.formUnion(users[name] ?? [])
-      guard case .host(let host) = name, host.utf8.first == 0x2A else { continue }
+      guard case .host(let host) = name, host.utf8.first == ASCII.asterisk else { continue }
       for case (.host(let other), let keys) in users where HostName.covers(host, other) { found.formUnion(keys) }
     }
     return found

@@ -3,7 +3,7 @@ import Primitives
 /// Istio's validation rules for the hosts of a Gateway.
 enum GatewayRules {
   static func check(_ gateway: Gateway, name: String, into report: inout Report) {
-    if name.utf8.contains(0x2E) {
+    if name.utf8.contains(ASCII.dot) {
       report.error(.root.field("metadata") / "name", "the name of a Gateway has no dots: references are namespace/name")
     }
     for (index, server) in gateway.servers.enumerated() {
@@ -26,7 +26,7 @@ enum GatewayRules {
       return "'\(parts[0].prefix(80))' is not a namespace, '.' or '*'"
     }
     if AddressForm.isAddress(name) || name == "*" { return nil }
-    if !name.utf8.contains(0x2E) { return "'\(name.prefix(80))' is a short name: clients send whole ones" }
+    if !name.utf8.contains(ASCII.dot) { return "'\(name.prefix(80))' is a short name: clients send whole ones" }
     if name.hasPrefix("*") && !name.hasPrefix("*.") { return "'\(name.prefix(80))': '*' stands for whole labels" }
     return NameForm.isWildcardHost(name) ? nil : "'\(name.prefix(80))' is not a host name"
   }

@@ -205,11 +205,13 @@ struct HTTPRouteRules {
 
 /// Forms of header values in configuration.
 enum HeaderValueForm {
-  static func hasControls(_ value: String) -> Bool { value.utf8.contains { $0 < 0x20 && $0 != 0x09 || $0 == 0x7F } }
+  static func hasControls(_ value: String) -> Bool {
+    value.utf8.contains { $0 < ASCII.space && $0 != ASCII.tab || $0 == ASCII.delete }
+  }
 
   /// Operators are refused as Envoy refuses them, and said where nothing stands for them.
   static func checkOperators(_ value: String, at place: FieldPath, isAuthority: Bool = false, into report: inout Report) {
-    guard value.utf8.contains(0x25) else { return }
+    guard value.utf8.contains(ASCII.percent) else { return }
     guard let format = CommandFormat(value) else {
       report.errorUnlessStored(place, "single % not allowed", hint: "write %% for a percent sign, or %NAME% for a value")
       return

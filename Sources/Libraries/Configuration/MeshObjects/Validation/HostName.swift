@@ -5,7 +5,7 @@ package enum HostName {
   /// A short name is completed with the namespace of the rule that writes it; anything with a dot stays.
   package static func resolve(_ host: String, namespace: String, domain: String) -> String {
     let lowered = host.lowercased()
-    if lowered.utf8.contains(0x2E) || lowered.hasPrefix("*") || AddressForm.isAddress(lowered) {
+    if lowered.utf8.contains(ASCII.dot) || lowered.hasPrefix("*") || AddressForm.isAddress(lowered) {
       return lowered.hasSuffix(".") ? String(lowered.dropLast()) : lowered
     }
     return "\(lowered).\(namespace).svc.\(domain)"
@@ -40,7 +40,7 @@ package enum HostName {
     var found: [String] = []
     let bytes = host.utf8
     var start = bytes.startIndex
-    while let dot = bytes[start...].firstIndex(of: 0x2E) {
+    while let dot = bytes[start...].firstIndex(of: ASCII.dot) {
       found.append("*" + host[dot...])
       start = bytes.index(after: dot)
     }

@@ -60,7 +60,7 @@ enum ServiceEntryRules {
     for (index, address) in entry.addresses.enumerated() {
       if !AddressForm.isBlock(address) {
         report.error(path[index], "'\(address.prefix(80))' is not an IP address or CIDR block")
-      } else if address.utf8.contains(0x2F) && entry.resolution != .none && entry.resolution != .fixed {
+      } else if address.utf8.contains(ASCII.slash) && entry.resolution != .none && entry.resolution != .fixed {
         report.error(path[index], "CIDR addresses are allowed only for NONE/STATIC resolution types")
       }
     }

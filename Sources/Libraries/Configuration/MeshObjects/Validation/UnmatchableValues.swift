@@ -1,3 +1,5 @@
+import Primitives
+
 /// Finds the values of an AuthorizationPolicy that no call can have. Istio accepts them, and a DENY rule with one denies nobody.
 enum UnmatchableValues {
   /// Why a value never matches, and what to write.
@@ -121,7 +123,9 @@ enum UnmatchableValues {
   }
 
   private static func namespace(_ value: String) -> Mistake? {
-    if value.utf8.allSatisfy({ NameForm.isAlphanumeric($0) || $0 == 0x2D || $0 == 0x2A }) { return lowerCase(value) }
+    if value.utf8.allSatisfy({ NameForm.isAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.asterisk }) {
+      return lowerCase(value)
+    }
     let parts: [Substring] = value.split(separator: "/")
     let meant: Substring? = parts.firstIndex(of: "ns").flatMap { parts.dropFirst($0 + 1).first }
     return (
@@ -150,9 +154,9 @@ enum UnmatchableValues {
       let hint: String = value[end] == "?" ? ", or match the query by the condition request.headers[:path]" : ""
       return ("a path is compared without its query and fragment", write(value[..<end]) + hint)
     }
-    if !value.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) {
+    if !value.utf8.allSatisfy({ (ASCII.exclamationMark...ASCII.tilde).contains($0) }) {
       let escaped: [String] = value.utf8.map { byte in
-        (0x21...0x7E).contains(byte)
+        (ASCII.exclamationMark...ASCII.tilde).contains(byte)
           ? String(UnicodeScalar(byte)) : (byte < 0x10 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
       }
       return ("a path is compared with its escapes", write(escaped.joined()))

@@ -56,7 +56,7 @@ enum VirtualServiceRules {
       let parts = gateway.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
       let named = parts.count == 2 && (parts[0] == "." || NameForm.isLabel(parts[0])) && NameForm.isSubdomain(parts[1])
       if parts.count == 1 && NameForm.isSubdomain(gateway) {
-        if gateway.utf8.contains(0x2E) {
+        if gateway.utf8.contains(ASCII.dot) {
           report.warning(path[index], "a dotted gateway name is read as name.namespace", hint: "write namespace/name")
         }
       } else if !named {

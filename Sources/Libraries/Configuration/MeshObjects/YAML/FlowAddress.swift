@@ -15,13 +15,15 @@ enum FlowAddress {
     var found = false
     var word: [UInt8] = []
     for byte in text[range] {
-      if byte == 0x3A || ASCII.hexValue(byte) != nil {
+      if byte == ASCII.colon || ASCII.hexValue(byte) != nil {
         word.append(byte)
         continue
       }
-      let isPrefix = word.count > 2 && word.suffix(2).elementsEqual([0x3A, 0x3A]) && (byte == 0x2C || byte == 0x5D)
-      let follows = repaired.last.map { $0 == 0x5B || $0 == 0x2C || $0 == 0x20 } ?? false
-      repaired += isPrefix && follows ? [0x22] + word + [0x22] : word
+      let isPrefix =
+        word.count > 2 && word.suffix(2).elementsEqual([ASCII.colon, ASCII.colon])
+        && (byte == ASCII.comma || byte == ASCII.rightBracket)
+      let follows = repaired.last.map { $0 == ASCII.leftBracket || $0 == ASCII.comma || $0 == ASCII.space } ?? false
+      repaired += isPrefix && follows ? [ASCII.quote] + word + [ASCII.quote] : word
       found = found || (isPrefix && follows)
       word.removeAll()
       repaired.append(byte)
@@ -34,9 +36,9 @@ enum FlowAddress {
   private static func range(ofLine line: Int, in text: [UInt8]) -> Range<Int>? {
     var start = 0
     for _ in 1..<max(1, line) {
-      guard let end = text[start...].firstIndex(of: 0x0A) else { return nil }
+      guard let end = text[start...].firstIndex(of: ASCII.newline) else { return nil }
       start = end + 1
     }
-    return start..<(text[start...].firstIndex(of: 0x0A) ?? text.count)
+    return start..<(text[start...].firstIndex(of: ASCII.newline) ?? text.count)
   }
 }

@@ -5,8 +5,8 @@ import Primitives
 enum JSONSource {
   /// Whether a source may be JSON: a YAML flow collection begins alike.
   static func isLikely(_ text: [UInt8]) -> Bool {
-    let first = text.first { $0 != 0x20 && $0 != 0x0A && $0 != 0x09 }
-    return first == 0x7B || first == 0x5B
+    let first = text.first { $0 != ASCII.space && $0 != ASCII.newline && $0 != ASCII.tab }
+    return first == ASCII.leftBrace || first == ASCII.leftBracket
   }
 
   /// The values of a source, one after another; nil when it is not JSON throughout, or goes beyond a limit.
@@ -66,7 +66,7 @@ enum JSONSource {
 
     mutating func advance(to target: Int, in text: [UInt8]) {
       while offset < target {
-        if text[offset] == 0x0A {
+        if text[offset] == ASCII.newline {
           line += 1
           column = 1
         } else if text[offset] & 0xC0 != 0x80 {

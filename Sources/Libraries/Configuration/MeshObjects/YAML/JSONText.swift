@@ -16,22 +16,22 @@ extension JSONText {
     case .double(let number): bytes += String(number).utf8
     case .string(let text): append(text, to: &bytes)
     case .sequence(let items):
-      bytes.append(0x5B)
+      bytes.append(ASCII.leftBracket)
       for (index, item) in items.enumerated() {
-        if index > 0 { bytes.append(0x2C) }
+        if index > 0 { bytes.append(ASCII.comma) }
         append(item, to: &bytes)
       }
-      bytes.append(0x5D)
+      bytes.append(ASCII.rightBracket)
     case .mapping(let entries):
-      bytes.append(0x7B)
+      bytes.append(ASCII.leftBrace)
       let written = entries.filter { !$0.value.isNull }
       for (index, entry) in written.sorted(by: YAMLEntry.isBefore).enumerated() {
-        if index > 0 { bytes.append(0x2C) }
+        if index > 0 { bytes.append(ASCII.comma) }
         append(entry.key, to: &bytes)
-        bytes.append(0x3A)
+        bytes.append(ASCII.colon)
         append(entry.value, to: &bytes)
       }
-      bytes.append(0x7D)
+      bytes.append(ASCII.rightBrace)
     }
   }
 }

@@ -7,12 +7,13 @@ enum ScalarResolution {
   static func plain(_ text: String) -> YAMLNode.Value {
     guard let first = text.utf8.first else { return .null }
     switch first {
-    case 0x2B, 0x2D, 0x2E, 0x30...0x39:
+    case ASCII.plus, ASCII.hyphen, ASCII.dot, ASCII.zero...ASCII.nine:
       if let integer = integer(text) { return .int(integer) }
       return number(text).map { .double($0) } ?? .string(text)
-    case 0x7E: return text == "~" ? .null : .string(text)
+    case ASCII.tilde: return text == "~" ? .null : .string(text)
     // What `word` knows begins with one of FNOTY and has at most five letters; most texts do not.
-    case 0x46, 0x4E, 0x4F, 0x54, 0x59, 0x66, 0x6E, 0x6F, 0x74, 0x79:
+    case ASCII.upperF, UInt8(ascii: "N"), UInt8(ascii: "O"), UInt8(ascii: "T"), UInt8(ascii: "Y"), ASCII.lowerF,
+      UInt8(ascii: "n"), UInt8(ascii: "o"), UInt8(ascii: "t"), UInt8(ascii: "y"):
       return text.utf8.count > 5 ? .string(text) : word(text) ?? .string(text)
     default: return .string(text)
     }
@@ -42,9 +43,9 @@ enum ScalarResolution {
 
   static func integer(_ text: String) -> Int64? {
     var digits = text.utf8[...]
-    let negative = digits.first == 0x2D
-    if negative || digits.first == 0x2B { digits = digits.dropFirst() }
-    if digits.count > 1 && digits.first == 0x30 { return prefixed(digits.dropFirst(), negative: negative) }
+    let negative = digits.first == ASCII.hyphen
+    if negative || digits.first == ASCII.plus { digits = digits.dropFirst() }
+    if digits.count > 1 && digits.first == ASCII.zero { return prefixed(digits.dropFirst(), negative: negative) }
     guard let magnitude = parseDecimal(digits, max: UInt64(Int64.max)) else { return nil }
     return negative ? -Int64(magnitude) : Int64(magnitude)
   }
@@ -53,8 +54,8 @@ enum ScalarResolution {
   private static func prefixed(_ rest: Substring.UTF8View.SubSequence, negative: Bool) -> Int64? {
     let radix: UInt64
     switch rest.first {
-    case 0x78: radix = 16
-    case 0x6F: radix = 8
+    case UInt8(ascii: "x"): radix = 16
+    case UInt8(ascii: "o"): radix = 8
     default: return nil
     }
     let digits = rest.dropFirst()
@@ -73,20 +74,20 @@ enum ScalarResolution {
   static func number(_ text: String) -> Double? {
     var rest = text.utf8[...]
     guard rest.count <= 64 else { return nil }
-    if rest.first == 0x2D || rest.first == 0x2B { rest = rest.dropFirst() }
+    if rest.first == ASCII.hyphen || rest.first == ASCII.plus { rest = rest.dropFirst() }
     let whole = rest.prefix(while: ASCII.isDigit)
     rest = rest.dropFirst(whole.count)
-    if whole.count > 1 && whole.first == 0x30 { return nil }
+    if whole.count > 1 && whole.first == ASCII.zero { return nil }
     var fractionDigits = 0
-    if rest.first == 0x2E {
+    if rest.first == ASCII.dot {
       let fraction = rest.dropFirst().prefix(while: ASCII.isDigit)
       fractionDigits = fraction.count
       rest = rest.dropFirst(1 + fractionDigits)
     }
     guard whole.count + fractionDigits > 0 else { return nil }
-    if rest.first == 0x65 || rest.first == 0x45 {
+    if rest.first == UInt8(ascii: "e") || rest.first == UInt8(ascii: "E") {
       rest = rest.dropFirst()
-      if rest.first == 0x2D || rest.first == 0x2B { rest = rest.dropFirst() }
+      if rest.first == ASCII.hyphen || rest.first == ASCII.plus { rest = rest.dropFirst() }
       guard !rest.isEmpty, rest.allSatisfy(ASCII.isDigit) else { return nil }
       rest = rest.dropFirst(rest.count)
     }

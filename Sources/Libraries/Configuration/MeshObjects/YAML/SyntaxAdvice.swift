@@ -9,9 +9,10 @@ enum SyntaxAdvice {
   ///   - first: the line where what it was reading began.
   static func explain(_ error: YAMLError, since first: Int, in text: [UInt8]) -> YAMLError {
     // A comment above everything is read as text until the first ':', however far below.
-    let blanks = text.prefix { $0 == 0x20 || $0 == 0x0A }
-    let top = blanks.count { $0 == 0x0A } + 1
-    if text.dropFirst(blanks.count).first == 0x2F, let (column, words) = lines(top...top, of: text).first.flatMap(comment(in:))
+    let blanks = text.prefix { $0 == ASCII.space || $0 == ASCII.newline }
+    let top = blanks.count { $0 == ASCII.newline } + 1
+    if text.dropFirst(blanks.count).first == ASCII.slash,
+      let (column, words) = lines(top...top, of: text).first.flatMap(comment(in:))
     {
       return YAMLError(at: SourcePosition(line: top, column: column + 1), words)
     }
@@ -56,8 +57,8 @@ enum SyntaxAdvice {
 
   /// A character that no YAML text may hold.
   static func forbidden(_ value: Int32, after text: ArraySlice<UInt8>) -> YAMLError {
-    let line = text.count { $0 == 0x0A } + 1
-    let start = text.lastIndex(of: 0x0A).map { $0 + 1 } ?? text.startIndex
+    let line = text.count { $0 == ASCII.newline } + 1
+    let start = text.lastIndex(of: ASCII.newline).map { $0 + 1 } ?? text.startIndex
     let column = text[start...].count { $0 & 0xC0 != 0x80 } + 1
     let code = hexString([UInt8(truncatingIfNeeded: value >> 8), UInt8(truncatingIfNeeded: value)]).uppercased()
     let hint = value == 0x1B ? "; was this copied from a terminal with its colours?" : ""
@@ -104,7 +105,7 @@ enum SyntaxAdvice {
   }
 
   private static func lines(_ wanted: ClosedRange<Int>, of text: [UInt8]) -> [[Unicode.Scalar]] {
-    text.split(separator: 0x0A, maxSplits: wanted.upperBound, omittingEmptySubsequences: false)
+    text.split(separator: ASCII.newline, maxSplits: wanted.upperBound, omittingEmptySubsequences: false)
       .dropFirst(wanted.lowerBound - 1).prefix(wanted.count)
       .map { Array(String(decoding: $0, as: UTF8.self).unicodeScalars) }
   }

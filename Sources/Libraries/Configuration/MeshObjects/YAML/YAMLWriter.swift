@@ -34,7 +34,7 @@ struct YAMLWriter {
     if case .name(let name) = event { return key(name) }
     if let level = levels.last, !level.isObject {
       indent(level.column)
-      text.append(0x2D)
+      text.append(ASCII.hyphen)
     }
     switch event {
     case .beginObject, .beginArray: opened = event
@@ -67,7 +67,7 @@ struct YAMLWriter {
       text.append(Self.newline)
       indent(levels.last?.column ?? 0)
     }
-    text.append(0x3A)
+    text.append(ASCII.colon)
   }
 
   private mutating func indent(_ column: Int) { for _ in 0..<column { text.append(Self.blank) } }
@@ -100,17 +100,17 @@ struct YAMLWriter {
     var previous: UInt8 = 0
     var mayBeNumber = true
     for byte in text.utf8 {
-      if byte < 0x20 || byte >= 0x7F { return false }
-      if byte == 0x23 && previous == blank || byte == blank && previous == 0x3A { return false }
+      if byte < ASCII.space || byte >= ASCII.delete { return false }
+      if byte == ASCII.hash && previous == blank || byte == blank && previous == ASCII.colon { return false }
       mayBeNumber = mayBeNumber && isOfNumbers(byte)
       previous = byte
     }
-    guard let first = text.utf8.first, previous != 0x3A, previous != blank else { return false }
+    guard let first = text.utf8.first, previous != ASCII.colon, previous != blank else { return false }
     // Other readers take dates, and numbers with leading zeros or underscores, for numbers, and single letters for booleans.
     if ASCII.isDigit(first) { return !mayBeNumber && isString(text) }
-    if first == 0x2E { return !text.utf8.starts(with: "...".utf8) && isString(text) }
-    let isLetter = ASCII.lowercased(first) >= 0x61 && ASCII.lowercased(first) <= 0x7A
-    guard isLetter || first == 0x2F || first == 0x5F else { return false }
+    if first == ASCII.dot { return !text.utf8.starts(with: "...".utf8) && isString(text) }
+    let isLetter = ASCII.lowercased(first) >= ASCII.lowerA && ASCII.lowercased(first) <= ASCII.lowerZ
+    guard isLetter || first == ASCII.slash || first == ASCII.underscore else { return false }
     return isString(text) && !(text.utf8.count == 1 && ["y", "Y", "n", "N"].contains(text))
   }
 
@@ -121,7 +121,9 @@ struct YAMLWriter {
   /// Whether numbers, dates and times have such characters.
   private static func isOfNumbers(_ byte: UInt8) -> Bool {
     switch byte {
-    case 0x30...0x39, 0x2B, 0x2D, 0x2E, 0x3A, 0x45, 0x54, 0x58, 0x5A, 0x5F, 0x65, 0x6F, 0x78: true
+    case ASCII.zero...ASCII.nine, ASCII.plus, ASCII.hyphen, ASCII.dot, ASCII.colon, UInt8(ascii: "E"), UInt8(ascii: "T"),
+      UInt8(ascii: "X"), ASCII.upperZ, ASCII.underscore, UInt8(ascii: "e"), UInt8(ascii: "o"), UInt8(ascii: "x"):
+      true
     default: false
     }
   }

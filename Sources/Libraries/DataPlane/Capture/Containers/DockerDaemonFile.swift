@@ -12,7 +12,9 @@ public struct DockerDaemonFile: Sendable {
     let text: [UInt8]
     do { text = try SavedText.utf8(bytes) } catch { throw CaptureError("\(Self.path) is \(error)") }
     let value: JSONValue
-    do { value = try text.allSatisfy { $0 <= 0x20 } ? .object([:]) : JSONValue(parsing: text, limits: Self.limits) } catch {
+    do {
+      value = try text.allSatisfy { $0 <= ASCII.space } ? .object([:]) : JSONValue(parsing: text, limits: Self.limits)
+    } catch {
       throw CaptureError("\(Self.path) is \(error)")
     }
     guard case .object(let settings) = value else { throw CaptureError("\(Self.path) is no JSON object") }

@@ -24,7 +24,7 @@ enum ForwardedClientCert {
       guard let element = element(of: caller, source, for: target, worker, state) else { return }
       guard mode != .sanitizeSet, head.headers.contains(.forwardedClientCert) else { return head.headers.set(element) }
       let before = head.headers.joined(.forwardedClientCert)
-      head.headers.set(Names.forwardedClientCert, before.isEmpty ? element.value : before + [0x2C] + element.value)
+      head.headers.set(Names.forwardedClientCert, before.isEmpty ? element.value : before + [ASCII.comma] + element.value)
     }
   }
 

@@ -126,7 +126,7 @@ final class PendingCheck {
         subject.routedRequest.map { form.fields(for: http, values: ExchangeValues(exchange: $0)) }
         ?? form.fields(for: http, values: http)
       let fields = told.map { ($0.name, $0.value) }
-      let path = form.pathPrefix + (http.path == [0x2A] ? [0x2F] : http.path)
+      let path = form.pathPrefix + (http.path == [ASCII.asterisk] ? [ASCII.slash] : http.path)
       let head = RequestHead(http.method, path, authority: http.host, fields, bodyBytes: http.body.count)
       return head.map { ServiceCall.Request($0, body: http.body, timeout: authorizer.timeout) }
     }

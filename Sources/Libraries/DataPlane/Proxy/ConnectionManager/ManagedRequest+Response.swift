@@ -64,7 +64,7 @@ extension ManagedRequest {
     let format = mapper?.format ?? manager.patches.replyFormat
     if let format { body = format.render(body: body, sentAs: sentType(of: format, in: reply), call) }
     // It becomes a header.
-    if exchange.isGRPC, body.last == 0x0A { body.removeLast() }
+    if exchange.isGRPC, body.last == ASCII.newline { body.removeLast() }
     reply.body = body
     guard !body.isEmpty, format != nil || body != original else { return }
     reply.removeHeader(named: Names.contentType.bytes)

@@ -45,7 +45,7 @@ extension Exchange: OpenStream {
     if let kept = original.atGateway { return kept.head }
     var head = head
     if let target = original.target {
-      let parts = head.headers.copy(target).split(separator: 0x3F, maxSplits: 1, omittingEmptySubsequences: false)
+      let parts = head.headers.copy(target).split(separator: ASCII.questionMark, maxSplits: 1, omittingEmptySubsequences: false)
       head.setTarget(path: Array(parts.first ?? []), query: parts.count > 1 ? Array(parts[1]) : nil)
     }
     if let authority = original.authority { head.setAuthority(head.headers.copy(authority)) }

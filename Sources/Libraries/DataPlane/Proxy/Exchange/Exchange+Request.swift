@@ -130,7 +130,7 @@ extension Exchange {
     let type = bytes.span.extracting(value)
     let name = Names.grpc
     return Bytes.hasPrefix(type, name.span)
-      && (type.count == name.count || type[name.count] == 0x2B || type[name.count] == 0x3B)
+      && (type.count == name.count || type[name.count] == ASCII.plus || type[name.count] == ASCII.semicolon)
   }
 
   // MARK: Normalise

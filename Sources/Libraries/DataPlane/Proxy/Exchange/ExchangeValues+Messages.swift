@@ -44,7 +44,7 @@ extension ExchangeValues {
   func appendRequestField(_ name: [UInt8], to out: inout [UInt8]) {
     let head = exchange.head
     let bytes = head.headers.bytes
-    guard name.first == 0x3A else { return appendField(name, of: head.headers, to: &out) }
+    guard name.first == ASCII.colon else { return appendField(name, of: head.headers, to: &out) }
     if name.elementsEqual(":method".utf8) {
       out.append(bytes.span.extracting(head.methodName))
     } else if name.elementsEqual(":authority".utf8) {
@@ -78,15 +78,15 @@ extension ExchangeValues {
   // MARK: The target
 
   private static func dropQuery(from start: Int, in out: inout [UInt8]) {
-    if let mark = out[start...].firstIndex(of: 0x3F) { out.removeSubrange(mark...) }
+    if let mark = out[start...].firstIndex(of: ASCII.questionMark) { out.removeSubrange(mark...) }
   }
 
   private var query: [UInt8] { exchange.head.query.map { exchange.head.headers.copy($0) } ?? [] }
 
   /// The first value of that name, decoded.
   private func appendParameter(_ name: [UInt8], to out: inout [UInt8]) {
-    for pair in query.split(separator: 0x26) {
-      let key = pair.prefix { $0 != 0x3D }
+    for pair in query.split(separator: ASCII.ampersand) {
+      let key = pair.prefix { $0 != ASCII.equals }
       guard PercentEscape.decoded(key) == name else { continue }
       return out += PercentEscape.decoded(pair.dropFirst(key.count + 1))
     }

@@ -34,7 +34,7 @@ struct ExchangeValues: CommandValues {
       if let count = byteCount(command) { out += String(count).utf8 }
     case .responseCode: out += String(exchange.info.status).utf8
     case .responseCodeDetails(let keepsBlanks):
-      out += exchange.info.details.utf8.lazy.map { $0 == 0x20 && !keepsBlanks ? 0x5F : $0 }
+      out += exchange.info.details.utf8.lazy.map { $0 == ASCII.space && !keepsBlanks ? ASCII.underscore : $0 }
     case .responseFlags(let isLong): exchange.info.flags.append(isLong: isLong, to: &out)
     case .grpcStatus(let form): if let status = grpcStatus { out += form.text(of: status).utf8 }
     case .routeName: out += exchange.routeName.utf8

@@ -30,7 +30,7 @@ struct GatewayCertificateField {
     if mode == .appendForward || mode == .sanitizeSet,
       let element = exchange.caller.provenElement(exchange.manager.defaults.headers.certificateDetails)
     {
-      if !field.isEmpty { field.append(0x2C) }
+      if !field.isEmpty { field.append(ASCII.comma) }
       field += element
     }
     if !field.isEmpty { exchange.head.headers.set(Names.forwardedClientCert, field) }
@@ -48,7 +48,10 @@ extension DownstreamConnectionInfo {
     if details.subject { Self.appendSubject(certificate.subject, to: &text) }
     let named = [(";URI=", details.uri ? certificate.uris : []), (";DNS=", details.dns ? certificate.dnsNames : [])]
     for (key, names) in named {
-      for name in names where name.allSatisfy({ $0 > 0x20 && $0 < 0x7F && $0 != 0x22 && $0 != 0x2C && $0 != 0x3B }) {
+      for name in names
+      where name.allSatisfy({
+        $0 > ASCII.space && $0 < ASCII.delete && $0 != ASCII.quote && $0 != ASCII.comma && $0 != ASCII.semicolon
+      }) {
         text += Array(key.utf8) + name
       }
     }
@@ -62,22 +65,22 @@ extension DownstreamConnectionInfo {
     guard all.count <= ProxyLimits.toldCertificatesBytesMax else { return }
     text += Array("\(key)=\"".utf8)
     for byte in all { appendEscaped(byte, to: &text) }
-    text.append(0x22)
+    text.append(ASCII.quote)
   }
 
   /// A quote ends the value; control bytes have no place in a field.
   private static func appendSubject(_ subject: String, to text: inout [UInt8]) {
     text += Array(";Subject=\"".utf8)
-    for byte in subject.utf8 where byte >= 0x20 && byte < 0x7F {
-      if byte == 0x22 || byte == 0x5C { text.append(0x5C) }
+    for byte in subject.utf8 where byte >= ASCII.space && byte < ASCII.delete {
+      if byte == ASCII.quote || byte == ASCII.backslash { text.append(ASCII.backslash) }
       text.append(byte)
     }
-    text.append(0x22)
+    text.append(ASCII.quote)
   }
 
   private static func appendEscaped(_ byte: UInt8, to text: inout [UInt8]) {
     switch byte {
-    case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, 0x2D: text.append(byte)
+    case ASCII.zero...ASCII.nine, ASCII.upperA...ASCII.upperZ, ASCII.lowerA...ASCII.lowerZ, ASCII.hyphen: text.append(byte)
     default: PercentEscape.append(byte, to: &text)
     }
   }

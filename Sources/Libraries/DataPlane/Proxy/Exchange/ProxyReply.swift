@@ -81,7 +81,11 @@ struct ProxyReply {
   private static func grpcMessage(_ text: [UInt8]) -> [UInt8] {
     var out: [UInt8] = []
     for byte in text.prefix(ProxyLimits.grpcMessageBytes) {
-      if byte >= 0x20, byte < 0x7F, byte != 0x25 { out.append(byte) } else { PercentEscape.append(byte, to: &out) }
+      if byte >= ASCII.space, byte < ASCII.delete, byte != ASCII.percent {
+        out.append(byte)
+      } else {
+        PercentEscape.append(byte, to: &out)
+      }
     }
     return out
   }

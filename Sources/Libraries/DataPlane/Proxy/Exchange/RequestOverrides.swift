@@ -52,15 +52,15 @@ private struct OverrideFields {
   let headers: HeaderBlock
 
   func conditions(_ field: KnownHeader) -> RetryConditions {
-    RetryConditions(words: String(decoding: Array(list(field).joined(separator: [0x2C])), as: UTF8.self))
+    RetryConditions(words: String(decoding: Array(list(field).joined(separator: [ASCII.comma])), as: UTF8.self))
   }
 
   /// The members of a comma-separated field, without blanks.
   func list(_ field: KnownHeader) -> [[UInt8]] {
     guard let value = headers.value(field) else { return [] }
-    return headers.copy(value).split(separator: 0x2C, maxSplits: TrafficLimits.callerListMax).prefix(
+    return headers.copy(value).split(separator: ASCII.comma, maxSplits: TrafficLimits.callerListMax).prefix(
       TrafficLimits.callerListMax
-    ).map { $0.filter { $0 != 0x20 && $0 != 0x09 } }
+    ).map { $0.filter { $0 != ASCII.space && $0 != ASCII.tab } }
   }
 
   func number(_ field: KnownHeader, max: UInt64) -> UInt64? {

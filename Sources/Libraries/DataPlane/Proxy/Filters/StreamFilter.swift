@@ -134,7 +134,9 @@ extension Admission.Refusal {
   /// A filter's local reply.
   init(status: UInt64, details: String, headers: [HeaderPair] = [], body: [UInt8] = [], grpcStatus: UInt8? = nil) {
     // Details are one word of the access log.
-    let word = details.utf8.prefix(FilterLimits.nameBytes).map { (0x21...0x7E).contains($0) ? $0 : UInt8(ascii: "_") }
+    let word = details.utf8.prefix(FilterLimits.nameBytes).map {
+      (ASCII.exclamationMark...ASCII.tilde).contains($0) ? $0 : UInt8(ascii: "_")
+    }
     let status = (200...599).contains(status) ? UInt16(status) : 500
     self.init(answer: LocalReply(status: status, body: "", flags: [], details: String(decoding: word, as: UTF8.self)))
     answer.grpcStatus = grpcStatus

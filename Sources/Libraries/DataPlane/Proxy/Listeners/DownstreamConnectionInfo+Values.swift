@@ -86,7 +86,7 @@ extension TLSSession {
     }
   }
 
-  private static func join(_ names: [[UInt8]], to out: inout [UInt8]) { out += names.joined(separator: [0x2C]) }
+  private static func join(_ names: [[UInt8]], to out: inout [UInt8]) { out += names.joined(separator: [ASCII.comma]) }
 
   private static func append(_ seconds: Int64, _ pattern: TimePattern?, to out: inout [UInt8]) {
     let milliseconds = UInt64(max(0, seconds)).multipliedReportingOverflow(by: 1000)
@@ -97,7 +97,7 @@ extension TLSSession {
   static func escapedPEM(_ certificates: [Certificate]) -> [UInt8] {
     certificates.flatMap(\.pem).reduce(into: []) { out, byte in
       switch byte {
-      case 0x0A, 0x20, 0x2B, 0x2F, 0x3D: PercentEscape.append(byte, to: &out)
+      case ASCII.newline, ASCII.space, ASCII.plus, ASCII.slash, ASCII.equals: PercentEscape.append(byte, to: &out)
       default: out.append(byte)
       }
     }

@@ -43,7 +43,7 @@ struct ConnectRequest {
             details: "connect_without_port"), closes: true))
       return nil
     }
-    let bare = host.first == 0x5B ? Array(host.dropFirst().dropLast()) : host
+    let bare = host.first == ASCII.leftBracket ? Array(host.dropFirst().dropLast()) : host
     let address = IPAddress(String(decoding: bare, as: UTF8.self))?.unmapped
     var request = TCPRequest(host: bare, port: port, address: address?.bytes ?? [])
     let authority = Array(exchange.head.headers.bytes[exchange.head.authority])

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 extension AuthorizationPolicies {
@@ -21,7 +22,7 @@ extension AttributeTest {
       switch match {
       case .exact(let text): text == value
       case .prefix(let text): text.count >= guest.trustDomain.count && value.starts(with: text)
-      case .suffix(let text): value.drop { $0 != 0x2E }.elementsEqual(text)
+      case .suffix(let text): value.drop { $0 != ASCII.dot }.elementsEqual(text)
       default: false
       }
     }

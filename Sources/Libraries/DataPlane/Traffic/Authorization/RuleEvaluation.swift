@@ -109,7 +109,7 @@ struct RuleEvaluation<Request: RequestView> {
   private func hasHost(_ request: Request, _ values: [ValueMatch], _ bytes: Span<UInt8>) -> Bool {
     let authority = request.authority
     let host = request.host
-    guard host.upperBound < authority.upperBound, bytes[host.upperBound] == 0x2E else {
+    guard host.upperBound < authority.upperBound, bytes[host.upperBound] == ASCII.dot else {
       return has(bytes.extracting(authority), values, ignoringCase: true)
     }
     var name: [UInt8] = []
@@ -122,12 +122,12 @@ struct RuleEvaluation<Request: RequestView> {
   private func hasItem(_ field: Span<UInt8>, _ values: [ValueMatch]) -> Bool {
     if has(field, values) { return true }
     var start = 0
-    for index in 0...field.count where index == field.count || field[index] == 0x2C {
+    for index in 0...field.count where index == field.count || field[index] == ASCII.comma {
       // The whole field has been looked at.
       if start == 0 && index == field.count { return false }
       var item = start..<index
-      while let first = item.first, field[first] == 0x20 || field[first] == 0x09 { item.removeFirst() }
-      while let last = item.last, field[last] == 0x20 || field[last] == 0x09 { item.removeLast() }
+      while let first = item.first, field[first] == ASCII.space || field[first] == ASCII.tab { item.removeFirst() }
+      while let last = item.last, field[last] == ASCII.space || field[last] == ASCII.tab { item.removeLast() }
       if has(field.extracting(item), values) { return true }
       start = index + 1
     }
@@ -145,7 +145,7 @@ struct RuleEvaluation<Request: RequestView> {
     joined.append(bytes.extracting(first))
     while true {
       if widely && hasItem(bytes.extracting(next), values) { return true }
-      joined.append(0x2C)
+      joined.append(ASCII.comma)
       joined.append(bytes.extracting(next))
       guard let following = request.nextHeader(named: name, from: &cursor) else { break }
       next = following

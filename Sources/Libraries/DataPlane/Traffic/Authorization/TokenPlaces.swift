@@ -15,16 +15,16 @@ extension TokenRule.Location {
       }
     case .query(let name):
       guard let query = head.query else { break }
-      for pair in Self.pairs(in: query, of: bytes, separator: 0x26) where Self.isNamed(name, pair, bytes) {
+      for pair in Self.pairs(in: query, of: bytes, separator: ASCII.ampersand) where Self.isNamed(name, pair, bytes) {
         tokens.append(PercentEscape.decoded(bytes[(pair.lowerBound + name.count + 1)..<pair.upperBound]))
       }
     case .cookie(let name):
       var cursor = 0
       while let value = head.nextHeader(named: Self.cookieField, from: &cursor) {
-        for pair in Self.pairs(in: value, of: bytes, separator: 0x3B) where Self.isNamed(name, pair, bytes) {
+        for pair in Self.pairs(in: value, of: bytes, separator: ASCII.semicolon) where Self.isNamed(name, pair, bytes) {
           var token = bytes[(pair.lowerBound + name.count + 1)..<pair.upperBound]
           // RFC 6265 4.1.1 allows quotes around a value.
-          if token.count > 1, token.first == 0x22, token.last == 0x22 { token = token.dropFirst().dropLast() }
+          if token.count > 1, token.first == ASCII.quote, token.last == ASCII.quote { token = token.dropFirst().dropLast() }
           tokens.append(Array(token))
         }
       }
@@ -40,8 +40,8 @@ extension TokenRule.Location {
     case .query(let name):
       guard let query = head.query else { return }
       let bytes = head.headers.bytes
-      let others = Self.pairs(in: query, of: bytes, separator: 0x26).filter { !Self.isNamed(name, $0, bytes) }
-      let rest = Array(others.map { bytes[$0] }.joined(separator: [0x26]))
+      let others = Self.pairs(in: query, of: bytes, separator: ASCII.ampersand).filter { !Self.isNamed(name, $0, bytes) }
+      let rest = Array(others.map { bytes[$0] }.joined(separator: [ASCII.ampersand]))
       head.setTarget(path: head.headers.copy(head.path), query: rest.isEmpty ? nil : rest)
     case .cookie: break
     }
@@ -54,7 +54,7 @@ extension TokenRule.Location {
       var start = found
       while !prefix.isEmpty, start < text.count, !isOfToken(text[start]) { start += 1 }
       position = start
-      while position < text.count, isOfToken(text[position]) || text[position] == 0x3D { position += 1 }
+      while position < text.count, isOfToken(text[position]) || text[position] == ASCII.equals { position += 1 }
       var token: [UInt8] = []
       token.append(text.extracting(start..<position))
       tokens.append(token)
@@ -78,14 +78,17 @@ extension TokenRule.Location {
 
   /// The name of a scheme may have any case (RFC 9110 11.1).
   private static func isBearer(_ text: Span<UInt8>) -> Bool {
-    ValueMatch.prefix(bearer).matches(text, ignoringCase: true) && (text.count == bearer.count || text[bearer.count] == 0x20)
+    ValueMatch.prefix(bearer).matches(text, ignoringCase: true)
+      && (text.count == bearer.count || text[bearer.count] == ASCII.space)
   }
   private static let bearer = Array("bearer".utf8)
 
   /// Letters, digits and `-_.`.
   private static func isOfToken(_ byte: UInt8) -> Bool {
     switch byte {
-    case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, 0x2D, 0x5F, 0x2E: true
+    case ASCII.zero...ASCII.nine, ASCII.upperA...ASCII.upperZ, ASCII.lowerA...ASCII.lowerZ, ASCII.hyphen, ASCII.underscore,
+      ASCII.dot:
+      true
     default: false
     }
   }
@@ -93,11 +96,11 @@ extension TokenRule.Location {
   /// The `name=value` pairs of a text, without blanks before them.
   private static func pairs(in range: Range<Int>, of bytes: [UInt8], separator: UInt8) -> [Range<Int>] {
     bytes[range].split(separator: separator).map { pair in
-      pair.startIndex + pair.prefix { $0 == 0x20 }.count..<pair.endIndex
+      pair.startIndex + pair.prefix { $0 == ASCII.space }.count..<pair.endIndex
     }
   }
 
   private static func isNamed(_ name: [UInt8], _ pair: Range<Int>, _ bytes: [UInt8]) -> Bool {
-    pair.count > name.count && bytes[pair].starts(with: name) && bytes[pair.lowerBound + name.count] == 0x3D
+    pair.count > name.count && bytes[pair].starts(with: name) && bytes[pair.lowerBound + name.count] == ASCII.equals
   }
 }

@@ -53,7 +53,7 @@ extension PathTemplate {
         position += text.count
       case .segment:
         let start = position
-        while position < path.count, path[position] != 0x2F { position += 1 }
+        while position < path.count, path[position] != ASCII.slash { position += 1 }
         guard position > start else { return false }
       }
     }

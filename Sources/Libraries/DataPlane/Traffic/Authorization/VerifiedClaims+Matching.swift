@@ -20,7 +20,7 @@ extension VerifiedClaims {
     switch claim {
     case .string(let text):
       if names.count == 1, let name = names.first, spaceDelimited.contains(name) {
-        return text.utf8.split(separator: 0x20).contains { isMeant(Array($0).span) }
+        return text.utf8.split(separator: ASCII.space).contains { isMeant(Array($0).span) }
       }
       return isMeant(Array(text.utf8).span)
     case .array(let items): return items.contains { $0.scalarText.map { isMeant(Array($0.utf8).span) } ?? false }

@@ -37,7 +37,7 @@ public struct AcceptEncoding: Sendable, Hashable {
 
   /// In lower case, without blanks.
   static func token(_ bytes: ArraySlice<UInt8>) -> String {
-    String(decoding: bytes.filter { $0 != 0x20 && $0 != 0x09 }.map(ASCII.lowercased), as: UTF8.self)
+    String(decoding: bytes.filter { $0 != ASCII.space && $0 != ASCII.tab }.map(ASCII.lowercased), as: UTF8.self)
   }
 
   private static func weight(_ parameter: String) -> Int? {

@@ -105,7 +105,7 @@ extension CheckRequest.HTTP {
   public mutating func tell(only names: [ValueMatch]) {
     if names.isEmpty { return }
     headers.removeAll { field in
-      field.name.first != 0x3A && field.name != Self.partialBody && !names.contains { $0.matches(field.name.span) }
+      field.name.first != ASCII.colon && field.name != Self.partialBody && !names.contains { $0.matches(field.name.span) }
     }
   }
 
@@ -119,7 +119,7 @@ extension CheckRequest.HTTP {
       let name = headers.copy(field.name).map(ASCII.lowercased)
       let value = headers.copy(field.value)
       if let place = places[name] {
-        found[place].value += (name.elementsEqual("cookie".utf8) ? [0x3B, 0x20] : [0x2C]) + value
+        found[place].value += (name.elementsEqual("cookie".utf8) ? [ASCII.semicolon, ASCII.space] : [ASCII.comma]) + value
       } else {
         places[name] = found.count
         found.append((name, value))

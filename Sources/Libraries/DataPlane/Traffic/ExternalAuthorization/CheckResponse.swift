@@ -99,7 +99,7 @@ extension CheckResponse.Changes {
       case 5:
         // The request's host and path cannot be taken away.
         let name = (field.bytes ?? []).map(ASCII.lowercased)
-        if name != Array("host".utf8), name.first != 0x3A { removedFields.append(name) }
+        if name != Array("host".utf8), name.first != ASCII.colon { removedFields.append(name) }
       case 6: responseFields.append(try CheckResponse.Field(option: field.message, default: .append))
       case 7: queries.append(try CheckResponse.Field(pair: field.message, lowercasesName: false))
       case 8: removedQueries.append(Array(field.bytes ?? []))

@@ -50,7 +50,7 @@ extension ExternalAuthorizer.HTTPForm {
         CheckResponse.Field(name: $0.name, value: $0.value, action: .append)
       }
       changes.removedFields = all.filter { $0.name == Self.removal }.flatMap { field in
-        field.value.split { $0 == 0x2C || $0 == 0x20 || $0 == 0x09 }.map { $0.map(ASCII.lowercased) }
+        field.value.split { $0 == ASCII.comma || $0 == ASCII.space || $0 == ASCII.tab }.map { $0.map(ASCII.lowercased) }
       }
       return .allowed(changes)
     case 500...: return .failed(CheckResponse.Answer())
@@ -79,7 +79,7 @@ extension CheckRequest.HTTP: CommandValues {
   public func append(_ command: CommandOperator, to out: inout [UInt8]) {
     guard case .field(.request, let name, let other, let hasQuery) = command else { return }
     let value = (headers.first { $0.name == name } ?? headers.first { $0.name == other })?.value ?? []
-    out += value.prefix { hasQuery || $0 != 0x3F }
+    out += value.prefix { hasQuery || $0 != ASCII.questionMark }
   }
 }
 

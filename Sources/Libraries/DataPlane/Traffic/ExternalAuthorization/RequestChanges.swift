@@ -22,23 +22,25 @@ extension CheckResponse.Changes {
 
   /// The parameters in their order, new ones at the end.
   private func query(after old: [UInt8]) -> [UInt8]? {
-    var parts = old.isEmpty ? [] : old.split(separator: 0x26, omittingEmptySubsequences: false).map { Array($0) }
-    func remove(_ name: [UInt8]) { parts.removeAll { $0.prefix { $0 != 0x3D }.elementsEqual(name) } }
+    var parts = old.isEmpty ? [] : old.split(separator: ASCII.ampersand, omittingEmptySubsequences: false).map { Array($0) }
+    func remove(_ name: [UInt8]) { parts.removeAll { $0.prefix { $0 != ASCII.equals }.elementsEqual(name) } }
     for parameter in queries {
       let name = Self.escaped(parameter.name)
-      let at = parts.firstIndex { $0.prefix { $0 != 0x3D }.elementsEqual(name) } ?? parts.count
+      let at = parts.firstIndex { $0.prefix { $0 != ASCII.equals }.elementsEqual(name) } ?? parts.count
       remove(name)
-      parts.insert(name + [0x3D] + Self.escaped(parameter.value), at: min(at, parts.count))
+      parts.insert(name + [ASCII.equals] + Self.escaped(parameter.value), at: min(at, parts.count))
     }
     for name in removedQueries { remove(Self.escaped(name)) }
-    return parts.isEmpty ? nil : Array(parts.joined(separator: [0x26]))
+    return parts.isEmpty ? nil : Array(parts.joined(separator: [ASCII.ampersand]))
   }
 
   /// What cannot stand in a parameter is escaped; escapes that are there stay.
   private static func escaped(_ text: [UInt8]) -> [UInt8] {
     var out: [UInt8] = []
     for byte in text {
-      if byte <= 0x20 || byte >= 0x7F || [0x22, 0x23, 0x26, 0x3C, 0x3E].contains(byte) {
+      if byte <= ASCII.space || byte >= ASCII.delete
+        || [ASCII.quote, ASCII.hash, ASCII.ampersand, ASCII.lessThan, ASCII.greaterThan].contains(byte)
+      {
         PercentEscape.append(byte, to: &out)
       } else {
         out.append(byte)
@@ -69,7 +71,7 @@ extension RequestHead {
     if name.elementsEqual("host".utf8) || name.elementsEqual(":authority".utf8) {
       setAuthority(value)
     } else if name.elementsEqual(":path".utf8) {
-      let mark = value.firstIndex(of: 0x3F)
+      let mark = value.firstIndex(of: ASCII.questionMark)
       setTarget(path: Array(value[..<(mark ?? value.endIndex)]), query: mark.map { Array(value[($0 + 1)...]) })
     } else if let name = HeaderName(bytes: name), name.known.isForAuthorizers {
       headers.set(name, value)
@@ -82,7 +84,7 @@ extension RequestHead {
     var cursor = 0
     var values: [[UInt8]] = []
     while let old = nextHeader(named: known.bytes, from: &cursor) { values.append(headers.copy(old)) }
-    if !values.isEmpty { headers.set(known, Array((values + [value]).joined(separator: [0x2C]))) }
+    if !values.isEmpty { headers.set(known, Array((values + [value]).joined(separator: [ASCII.comma]))) }
   }
 }
 

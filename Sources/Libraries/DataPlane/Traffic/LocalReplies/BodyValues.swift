@@ -77,15 +77,15 @@ struct BodyValues {
 
   private func append(_ byte: UInt8, to text: inout [UInt8]) {
     switch byte {
-    case 0x22 where escaping.isMarkup: text += "&#34;".utf8
-    case 0x26 where escaping.isMarkup: text += "&#38;".utf8
-    case 0x27 where escaping.isMarkup: text += "&#39;".utf8
-    case 0x3C where escaping.isMarkup: text += "&#60;".utf8
-    case 0x3E where escaping.isMarkup: text += "&#62;".utf8
-    case 0x22 where escaping.isJSON, 0x5C where escaping.isJSON:
-      text.append(0x5C)
+    case ASCII.quote where escaping.isMarkup: text += "&#34;".utf8
+    case ASCII.ampersand where escaping.isMarkup: text += "&#38;".utf8
+    case ASCII.apostrophe where escaping.isMarkup: text += "&#39;".utf8
+    case ASCII.lessThan where escaping.isMarkup: text += "&#60;".utf8
+    case ASCII.greaterThan where escaping.isMarkup: text += "&#62;".utf8
+    case ASCII.quote where escaping.isJSON, ASCII.backslash where escaping.isJSON:
+      text.append(ASCII.backslash)
       text.append(byte)
-    case ..<0x20 where escaping.isJSON: text += "\\u00\(hexString([byte]))".utf8
+    case ..<ASCII.space where escaping.isJSON: text += "\\u00\(hexString([byte]))".utf8
     default: text.append(byte)
     }
   }

@@ -12,7 +12,7 @@ extension ReplyFormat {
     escaping.isJSON = false
     var filler = BodyValues(escaping, room: ErrorPage.bytesMax)
     if case .text(let text) = root { return fill(text, body, values, &filler) }
-    return json(root, body, values, &filler) + [0x0A]
+    return json(root, body, values, &filler) + [ASCII.newline]
   }
 
   private func fill(_ text: Text, _ body: [UInt8], _ values: some CommandValues, _ filler: inout BodyValues) -> [UInt8] {
@@ -51,9 +51,9 @@ extension ReplyFormat {
   private static let null = Array("null".utf8)
 
   private static func quoted(_ bytes: [UInt8]) -> [UInt8] {
-    var out: [UInt8] = [0x22]
+    var out: [UInt8] = [ASCII.quote]
     var quoting = BodyValues(.json, room: .max)
     quoting.append(bytes, to: &out)
-    return out + [0x22]
+    return out + [ASCII.quote]
   }
 }

@@ -16,12 +16,14 @@ public struct RequestCookies {
   public init(of head: RequestHead) {
     var cursor: Int = 0
     while let value = head.nextHeader(named: Self.header, from: &cursor) {
-      pairs += head.headers.copy(value).split(separator: 0x3B).map { $0.drop { $0 == 0x20 || $0 == 0x09 } }
+      pairs += head.headers.copy(value).split(separator: ASCII.semicolon).map {
+        $0.drop { $0 == ASCII.space || $0 == ASCII.tab }
+      }
     }
   }
 
   public subscript(name: String) -> ArraySlice<UInt8>? {
-    let start: [UInt8] = Array(name.utf8) + [0x3D]
+    let start: [UInt8] = Array(name.utf8) + [ASCII.equals]
     return pairs.first { $0.starts(with: start) }?.dropFirst(start.count)
   }
 
@@ -46,7 +48,7 @@ public struct RequestCookies {
   private static func set(_ pairs: [ArraySlice<UInt8>], in head: inout RequestHead) {
     head.headers.remove(.cookie)
     guard !pairs.isEmpty, let name = HeaderName(bytes: header) else { return }
-    head.headers.add(name, Array(pairs.joined(separator: [0x3B, 0x20])))
+    head.headers.add(name, Array(pairs.joined(separator: [ASCII.semicolon, ASCII.space])))
   }
 }
 
@@ -59,8 +61,10 @@ extension RequestHead {
 
   /// The decoded value of the query's first parameter of that name.
   public func formParameter(_ name: String) -> String? {
-    let start: [UInt8] = Array(name.utf8) + [0x3D]
-    let pair: ArraySlice<UInt8>? = query.flatMap { headers.copy($0).split(separator: 0x26).first { $0.starts(with: start) } }
+    let start: [UInt8] = Array(name.utf8) + [ASCII.equals]
+    let pair: ArraySlice<UInt8>? = query.flatMap {
+      headers.copy($0).split(separator: ASCII.ampersand).first { $0.starts(with: start) }
+    }
     return pair.map { String(decoding: PercentEscape.decoded($0.dropFirst(start.count), isForm: true), as: UTF8.self) }
   }
 
@@ -88,14 +92,14 @@ extension RequestHead {
   public var basicCredentials: (user: String, password: [UInt8])? {
     guard let value = firstHeader("authorization"), value.count <= LoginLimits.credentialBytesMax,
       let encoded = Self.text(after: "basic ", in: value), let plain = Base64.decode(encoded.span),
-      let colon = plain.firstIndex(of: 0x3A), !plain.contains(0)
+      let colon = plain.firstIndex(of: ASCII.colon), !plain.contains(0)
     else { return nil }
     return (String(decoding: plain[..<colon], as: UTF8.self), Array(plain[(colon + 1)...]))
   }
 
   private static func text(after scheme: String, in value: [UInt8]) -> [UInt8]? {
     guard value.prefix(scheme.utf8.count).map(ASCII.lowercased).elementsEqual(scheme.utf8) else { return nil }
-    return Array(value.dropFirst(scheme.utf8.count).drop { $0 == 0x20 })
+    return Array(value.dropFirst(scheme.utf8.count).drop { $0 == ASCII.space })
   }
 
   /// From the first of these places that has one. A header may have `Bearer` before it.
@@ -114,7 +118,7 @@ extension RequestHead {
 
   public mutating func removeAPIKeys(in places: [TokenRule.Location]) {
     for place in places {
-      if case .cookie(let name) = place { RequestCookies.take(beginningWith: name + [0x3D], from: &self) }
+      if case .cookie(let name) = place { RequestCookies.take(beginningWith: name + [ASCII.equals], from: &self) }
       place.remove(from: &self)
     }
   }

@@ -113,8 +113,8 @@ public struct LoginAttempt: Sendable, Hashable {
   /// Browsers read `//host` and `/\host` as another site, and drop blanks first.
   public static func isLocal(_ target: String) -> Bool {
     let start: [UInt8] = Array(target.utf8.prefix(2))
-    return start.first == 0x2F && start != [0x2F, 0x2F] && start != [0x2F, 0x5C]
-      && target.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F }
+    return start.first == ASCII.slash && start != [ASCII.slash, ASCII.slash] && start != [ASCII.slash, ASCII.backslash]
+      && target.utf8.allSatisfy { $0 > ASCII.space && $0 != ASCII.delete }
   }
 
   public var bytes: [UInt8] {

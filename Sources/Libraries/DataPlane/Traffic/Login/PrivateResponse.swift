@@ -39,7 +39,9 @@ public enum PrivateResponse {
 
   private static func elements(of name: HeaderName, _ headers: HeaderBlock) -> [String] {
     headers.joined(name).split(separator: UInt8(ascii: ",")).map { element in
-      String(decoding: Array(element.filter { $0 != 0x09 }.split(separator: 0x20).joined(separator: [0x20])), as: UTF8.self)
+      String(
+        decoding: Array(element.filter { $0 != ASCII.tab }.split(separator: ASCII.space).joined(separator: [ASCII.space])),
+        as: UTF8.self)
     }
   }
 }

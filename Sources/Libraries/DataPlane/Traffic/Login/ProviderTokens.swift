@@ -15,7 +15,9 @@ public struct ProviderTokens: Sendable, Hashable {
       throw Self.failure(status: status, document, isRefresh: isRefresh)
     }
     func token(_ name: String) -> String? {
-      document?[name]?.string.flatMap { !$0.isEmpty && $0.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7F } ? $0 : nil }
+      document?[name]?.string.flatMap {
+        !$0.isEmpty && $0.utf8.allSatisfy { $0 >= ASCII.space && $0 < ASCII.delete } ? $0 : nil
+      }
     }
     guard let access = token("access_token") else { throw .unavailable("the provider's answer has no access_token") }
     accessToken = access
@@ -53,6 +55,8 @@ extension String {
   public var printableStart: String { printable(upTo: 120) }
 
   public func printable(upTo bytes: Int) -> String {
-    String(decoding: utf8.prefix(bytes).map { $0 < 0x20 ? 0x20 : $0 < 0x7F ? $0 : 0x3F }, as: UTF8.self)
+    String(
+      decoding: utf8.prefix(bytes).map { $0 < ASCII.space ? ASCII.space : $0 < ASCII.delete ? $0 : ASCII.questionMark },
+      as: UTF8.self)
   }
 }

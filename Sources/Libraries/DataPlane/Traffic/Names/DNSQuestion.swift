@@ -30,7 +30,7 @@ public struct DNSQuestion: Hashable, Sendable {
       guard length <= 63, at + length <= message.count, name.count + length < 255 else { return nil }
       if !name.isEmpty { name.append(dot) }
       for byte in message[at..<(at + length)] {
-        name.append(byte == dot || byte <= 0x20 || byte >= 0x7F ? UInt8(ascii: "?") : ASCII.lowercased(byte))
+        name.append(byte == dot || byte <= ASCII.space || byte >= ASCII.delete ? UInt8(ascii: "?") : ASCII.lowercased(byte))
       }
       at += length
     }

@@ -27,7 +27,7 @@ public struct TapFilter: Hashable, Sendable, Codable {
   public static func isStatus(_ text: String) -> Bool {
     if text == "failed" { return true }
     let bytes = Array(text.utf8)
-    guard bytes.count == 3, (0x30...0x35).contains(bytes[0]) else { return false }
+    guard bytes.count == 3, (ASCII.zero...UInt8(ascii: "5")).contains(bytes[0]) else { return false }
     return text.hasSuffix("xx") || bytes.allSatisfy(ASCII.isDigit)
   }
 

@@ -74,7 +74,7 @@ public struct OtherRoutes {
   }
 
   private static func hasReadings(_ path: Span<UInt8>) -> Bool {
-    if !PathReadings.isPlain(path) || path.count > 1 && path[path.count - 1] == 0x2F { return true }
+    if !PathReadings.isPlain(path) || path.count > 1 && path[path.count - 1] == ASCII.slash { return true }
     for index in path.indices where ASCII.lowercased(path[index]) != path[index] { return true }
     return false
   }
@@ -108,7 +108,7 @@ public struct OtherRoutes {
   private mutating func addLenientReading(of path: [UInt8], on route: RouteReference?, _ search: inout Search) {
     let kept = writtenBytes(of: route)
     let lowered = Array(path.prefix(kept)) + path.dropFirst(kept).map(ASCII.lowercased)
-    let isOpenEnded = lowered.count > max(1, kept) && lowered.last == 0x2F
+    let isOpenEnded = lowered.count > max(1, kept) && lowered.last == ASCII.slash
     for reading in [lowered] + (isOpenEnded ? [Array(lowered.dropLast())] : []) where reading != path {
       guard search.head.setTarget(reading), let found = search.route(), found.route < route?.route ?? .max else { continue }
       if case .redirect = host.routes[found.route].action { continue }
@@ -121,18 +121,18 @@ public struct OtherRoutes {
     let written = Array(path.prefix(writtenBytes(of: own)))
     if PathReadings.isPlain(written.span) { return false }
     let rest = Array(path.dropFirst(written.count))
-    let tail = rest.first == 0x2F && written.last != 0x2F ? rest : [0x2F] + rest
+    let tail = rest.first == ASCII.slash && written.last != ASCII.slash ? rest : [ASCII.slash] + rest
     return PathReadings.isPlain(tail.span) && !PathReadings(of: path).climbs
   }
 
   /// With the prefix `/app` rewritten to `/`, `/appadmin` is the page of `/app/admin`.
   private func pathBehindRewrite(_ path: [UInt8]) -> [UInt8]? {
     let route = host.routes[own.route]
-    guard case .replace(let replacement)? = route.rewrite?.uri, replacement.last == 0x2F,
-      case .prefix(let prefix)? = route.pathMatch(own.match), prefix.last != 0x2F, path.count > prefix.count,
-      path[prefix.count] != 0x2F
+    guard case .replace(let replacement)? = route.rewrite?.uri, replacement.last == ASCII.slash,
+      case .prefix(let prefix)? = route.pathMatch(own.match), prefix.last != ASCII.slash, path.count > prefix.count,
+      path[prefix.count] != ASCII.slash
     else { return nil }
-    return Array(path.prefix(prefix.count)) + [0x2F] + path.dropFirst(prefix.count)
+    return Array(path.prefix(prefix.count)) + [ASCII.slash] + path.dropFirst(prefix.count)
   }
 
   /// Whether one of them refuses requests, or asks an authorizer that the request's own route does not ask.

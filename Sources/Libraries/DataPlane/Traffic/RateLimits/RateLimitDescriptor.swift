@@ -129,7 +129,7 @@ extension RequestView {
   fileprivate func firstValue(of name: [UInt8], _ context: RequestContext) -> [UInt8]? {
     withBytes { bytes in
       let range: Range<Int>?
-      if name.first == 0x3A {
+      if name.first == ASCII.colon {
         switch String(decoding: name, as: UTF8.self) {
         case ":path": range = target
         case ":method": range = methodName

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// A limit that a descriptor meets, and by which name requests are counted for it.
@@ -33,7 +34,7 @@ extension RateLimitDomain {
         rule = exact
       } else if let wildcard = level.wildcards.first(where: { $0.key == entry.key && $0.covers(entry.value) }) {
         rule = wildcard.rule
-        if wildcard.isShared { counted = Array(wildcard.parts.joined(separator: CollectionOfOne(0x2A))) }
+        if wildcard.isShared { counted = Array(wildcard.parts.joined(separator: CollectionOfOne(ASCII.asterisk))) }
       } else if let other = level.others[entry.key] {
         rule = other
       } else {

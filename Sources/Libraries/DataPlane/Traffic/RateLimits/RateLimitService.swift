@@ -165,7 +165,9 @@ extension RateLimitFilter {
     guard let tightest = standings.min(by: { $0.remaining < $1.remaining }) else { return [] }
     let policies = standings.map { standing in
       // A quoted text of a field's value.
-      let shown = standing.name.filter { (0x20..<0x7F).contains($0) && $0 != 0x22 && $0 != 0x5C }
+      let shown = standing.name.filter {
+        (ASCII.space..<ASCII.delete).contains($0) && $0 != ASCII.quote && $0 != ASCII.backslash
+      }
       let name = shown.isEmpty ? "" : ";name=\"\(String(decoding: shown, as: UTF8.self))\""
       return ", \(standing.limit);w=\(standing.seconds)\(name)"
     }

@@ -106,14 +106,14 @@ extension TraceContext {
     let isDebug = (single != nil || headers.contains(.b3Flags)) && B3Context(headers).decision == .debug
     headers.remove(B3Context.names)
     guard isSampled else {
-      set(single) { $0.write(0x30) }
-      return set(Names.b3Sampled) { $0.write(0x30) }
+      set(single) { $0.write(ASCII.zero) }
+      return set(Names.b3Sampled) { $0.write(ASCII.zero) }
     }
     set(Names.b3TraceID) { writeB3TraceID(to: &$0) }
     set(Names.b3SpanID) { $0.write(hex: spanID) }
     if let parentSpanID { set(Names.b3ParentSpanID) { $0.write(hex: parentSpanID) } }
-    set(Names.b3Sampled) { $0.write(0x31) }
-    if isDebug { set(Names.b3Flags) { $0.write(0x31) } }
+    set(Names.b3Sampled) { $0.write(UInt8(ascii: "1")) }
+    if isDebug { set(Names.b3Flags) { $0.write(UInt8(ascii: "1")) } }
     set(single, atMost: 68) { out in
       writeB3TraceID(to: &out)
       out.write("-")

@@ -103,11 +103,11 @@ private struct UnknownAttributes {
 extension ValueMatch {
   /// Whether it may match some of the paths that a recorded one with a value in it stands for, where it does not match all.
   fileprivate func dependsOnValue(in path: [UInt8]) -> Bool {
-    guard let mark = path.firstIndex(of: 0x7B) else { return false }
+    guard let mark = path.firstIndex(of: ASCII.leftBrace) else { return false }
     func reaches(_ text: [UInt8]) -> Bool { text.count > mark && text.starts(with: path[..<mark]) }
     return switch self {
     case .exact(let text), .prefix(let text): reaches(text)
-    case .suffix(let text): path.last == 0x7D && !text.contains(0x2F)
+    case .suffix(let text): path.last == ASCII.rightBrace && !text.contains(ASCII.slash)
     case .template(let template): if case .text(let text)? = template.parts.first { reaches(text) } else { false }
     case .present, .parts, .block, .port: false
     }
@@ -130,8 +130,8 @@ private struct RecordedRequest: RequestView {
     // `{**}` stands for more than one segment.
     path = append(call.path.hasSuffix("{**}") ? "\(call.path)/-" : call.path)
     authority = append(call.host)
-    let colon = bytes[authority].lastIndex(of: 0x3A)
-    let isPort = colon.map { !bytes[$0..<authority.upperBound].contains(0x5D) } ?? false
+    let colon = bytes[authority].lastIndex(of: ASCII.colon)
+    let isPort = colon.map { !bytes[$0..<authority.upperBound].contains(ASCII.rightBracket) } ?? false
     host = authority.lowerBound..<(isPort ? colon ?? authority.upperBound : authority.upperBound)
   }
 

@@ -46,8 +46,8 @@ extension PolicySuggestion {
   /// Plain where YAML reads it as this text and nothing else.
   private static func quoted(_ text: String) -> String {
     let isPlain =
-      text.utf8.first.map { 0x61...0x7A ~= $0 } ?? false
-      && text.utf8.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == 0x2D || $0 == 0x2E || $0 == 0x2F }
+      text.utf8.first.map { ASCII.lowerA...ASCII.lowerZ ~= $0 } ?? false
+      && text.utf8.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.dot || $0 == ASCII.slash }
       && !["true", "false", "null", "yes", "no", "on", "off", "y", "n"].contains(text)
     if isPlain { return text }
     let escaped = text.unicodeScalars.map { scalar in

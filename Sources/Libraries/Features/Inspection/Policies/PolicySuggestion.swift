@@ -67,7 +67,7 @@ public struct PolicySuggestion: Hashable, Sendable {
 
   /// A label's value may have characters that names have not.
   static func objectName(_ value: String) -> String {
-    let bytes = value.utf8.map { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) ? ASCII.lowercased($0) : 0x2D }
+    let bytes = value.utf8.map { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) ? ASCII.lowercased($0) : ASCII.hyphen }
     return String(decoding: bytes.prefix(50), as: UTF8.self)
   }
 

@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// Times in responses: RFC 3339 in UTC, to the second.
@@ -5,7 +6,7 @@ public enum AdminTime {
   public static func text(milliseconds: UInt64) -> String {
     var bytes: [UInt8] = []
     UTCTime.append(milliseconds: milliseconds, to: &bytes)
-    return String(decoding: bytes.prefix(19) + [0x5A], as: UTF8.self)
+    return String(decoding: bytes.prefix(19) + [ASCII.upperZ], as: UTF8.self)
   }
 
   public static func text(seconds: Int64) -> String { text(milliseconds: UInt64(max(0, seconds)) * 1000) }

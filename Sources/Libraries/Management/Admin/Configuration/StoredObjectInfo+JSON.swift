@@ -3,12 +3,12 @@ import Primitives
 /// Lists of objects are read and written by hand, as `Codable` does it but at a tenth of its cost: there may be tens of thousands.
 extension StoredObjectInfo {
   static func json(_ objects: [StoredObjectInfo]) -> [UInt8] {
-    var bytes: [UInt8] = [0x5B]
+    var bytes: [UInt8] = [ASCII.leftBracket]
     for object in objects {
-      if bytes.count > 1 { bytes.append(0x2C) }
+      if bytes.count > 1 { bytes.append(ASCII.comma) }
       object.appendJSON(to: &bytes)
     }
-    return bytes + [0x5D, 0x0A]
+    return bytes + [ASCII.rightBracket, ASCII.newline]
   }
 
   private func appendJSON(to bytes: inout [UInt8]) {

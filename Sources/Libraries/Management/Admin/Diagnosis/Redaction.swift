@@ -80,7 +80,7 @@ enum Redaction {
     var result: [UInt8] = []
     var isKey = false
     var isFirst = true
-    for line in bytes.split(separator: 0x0A, omittingEmptySubsequences: false) {
+    for line in bytes.split(separator: ASCII.newline, omittingEmptySubsequences: false) {
       let mayHide = isKey || mayHide(line)
       let text = mayHide ? String(decoding: line, as: UTF8.self) : ""
       let endsKey = text.contains("-----END ")
@@ -88,7 +88,7 @@ enum Redaction {
         isKey = !endsKey
         continue
       }
-      if !isFirst { result.append(0x0A) }
+      if !isFirst { result.append(ASCII.newline) }
       isFirst = false
       if !mayHide {
         result += line

@@ -14,7 +14,7 @@ struct AuditedClient: Sendable {
   init(_ credentials: PeerCredentials) {
     self.credentials = credentials
     let text = try? readFile("/proc/\(credentials.process)/loginuid", bytesMax: 16)
-    login = text.flatMap { parseDecimal($0.prefix { $0 != 0x0A }, max: UInt64(uid_t.max - 1)) }.map { uid_t($0) }
+    login = text.flatMap { parseDecimal($0.prefix { $0 != ASCII.newline }, max: UInt64(uid_t.max - 1)) }.map { uid_t($0) }
   }
 
   /// As it was known earlier.

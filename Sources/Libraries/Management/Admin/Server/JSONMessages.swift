@@ -1,6 +1,7 @@
 import FoundationEssentials
 import HTTPCodec
 import HTTPServer
+import Primitives
 
 private func encoded(_ value: some Encodable) throws -> [UInt8] {
   let encoder = JSONEncoder()
@@ -18,7 +19,7 @@ extension HTTPRequest {
 
 extension HTTPResponse {
   public init(json value: some Encodable) throws {
-    self.init(status: 200, headers: [HTTPField("content-type", "application/json")], body: try encoded(value) + [0x0A])
+    self.init(status: 200, headers: [HTTPField("content-type", "application/json")], body: try encoded(value) + [ASCII.newline])
   }
 }
 

@@ -83,7 +83,7 @@ struct DNSSolver: Sendable {
     request["config"] = config.flatMap { try? JSONValue(parsing: $0, limits: ACMELimits.answer) }
     // A command has only the socket of its output; `cat` makes a pipe of what comes from there.
     let verdict = await CommandProbe.run(
-      ["/bin/sh", "-c", "cat <&2 | \"$0\"", program], input: JSONValue.object(request).text + [0x0A],
+      ["/bin/sh", "-c", "cat <&2 | \"$0\"", program], input: JSONValue.object(request).text + [ASCII.newline],
       limit: OrderLimits.hookTime,
       on: node.loop)
     if case .unhealthy(let reason) = verdict { throw ACMEProblem("the hook \(hook) has failed: \(reason)") }

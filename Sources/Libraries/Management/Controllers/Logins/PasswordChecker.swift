@@ -127,7 +127,7 @@ enum PasswordHash {
       digest = MD5.hash(input + (round % 2 == 1 ? digest : password))
     }
     let alphabet: [UInt8] = Array("./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz".utf8)
-    var text: [UInt8] = magic + salt + [0x24]
+    var text: [UInt8] = magic + salt + [ASCII.dollar]
     for group in [[0, 6, 12], [1, 7, 13], [2, 8, 14], [3, 9, 15], [4, 10, 5], [11]] {
       let number: Int = group.reduce(0) { $0 << 8 | Int(digest[$1]) }
       for digit in 0...group.count { text.append(alphabet[number >> (6 * digit) & 0x3F]) }

@@ -40,7 +40,7 @@ struct ObjectValidation {
     check(object["metadata"] ?? [:], is: .message(ProtobufSchemas.metadata), at: "metadata")
     let name = object.objectName
     if allowsAnyName {
-      let isSegment = name.name.utf8.allSatisfy { (0x20..<0x7F).contains($0) && !"/%".utf8.contains($0) }
+      let isSegment = name.name.utf8.allSatisfy { (ASCII.space..<ASCII.delete).contains($0) && !"/%".utf8.contains($0) }
       if !isSegment || ["", ".", ".."].contains(name.name) || name.name.utf8.count > ConfigLimits.subdomainBytesMax {
         refuse("metadata.name", "use 1 to \(ConfigLimits.subdomainBytesMax) printable ASCII characters other than '/' and '%'")
       }

@@ -63,7 +63,7 @@ extension AuthorizationPolicy.Source: FieldDecodable {
     }
     for (name, list) in [("trustDomains", trustDomains.any), ("notTrustDomains", trustDomains.none)] {
       fields.check(list, name) { domain in
-        domain.utf8.contains(0x2F)
+        domain.utf8.contains(ASCII.slash)
           ? "'\(domain.prefix(80))' has a '/': a trust domain has none" : PathTemplate.wildcardProblem(domain)
       }
     }
@@ -106,7 +106,9 @@ extension AuthorizationPolicy {
   /// `namespace/account`, or the account alone: of the policy's namespace. There are no wildcards.
   static func problem(ofAccount text: String) -> String? {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false)
-    if parts.count <= 2, !parts.contains(where: \.isEmpty), !text.utf8.contains(0x2A), text.utf8.count <= 320 { return nil }
+    if parts.count <= 2, !parts.contains(where: \.isEmpty), !text.utf8.contains(ASCII.asterisk), text.utf8.count <= 320 {
+      return nil
+    }
     return "'\(text.prefix(80))' is not 'namespace/account' or 'account'"
   }
 }
@@ -116,17 +118,18 @@ enum PathTemplate {
   static func problem(_ path: String) -> String? {
     let isTemplate = path.contains("{*}") || path.contains("{**}")
     var trimmed = Array(path.utf8)[...]
-    while trimmed.first == 0x2F { trimmed.removeFirst() }
-    while trimmed.last == 0x2F { trimmed.removeLast() }
+    while trimmed.first == ASCII.slash { trimmed.removeFirst() }
+    while trimmed.last == ASCII.slash { trimmed.removeLast() }
     var hasAny = false
-    for segment in trimmed.split(separator: 0x2F, omittingEmptySubsequences: false).map({ String(decoding: $0, as: UTF8.self) })
-    {
+    for segment in trimmed.split(separator: ASCII.slash, omittingEmptySubsequences: false).map({
+      String(decoding: $0, as: UTF8.self)
+    }) {
       if segment == "{*}" || segment == "{**}" {
         if hasAny { return "'\(path.prefix(80))': {**} must be the last operator" }
         hasAny = segment == "{**}"
         continue
       }
-      if segment.utf8.contains(where: { $0 == 0x7B || $0 == 0x7D }) {
+      if segment.utf8.contains(where: { $0 == ASCII.leftBrace || $0 == ASCII.rightBrace }) {
         return "'\(path.prefix(80))': braces stand only in {*} and {**}, each a segment of its own"
       }
       if isTemplate, segment.isEmpty || !segment.utf8.allSatisfy(isLiteral) {
@@ -142,7 +145,7 @@ enum PathTemplate {
 
   /// Values that may begin or end with one `*`.
   static func wildcardProblem(_ value: String) -> String? {
-    let stars = value.utf8.count { $0 == 0x2A }
+    let stars = value.utf8.count { $0 == ASCII.asterisk }
     let isAtEnd = value.hasPrefix("*") || value.hasSuffix("*")
     return stars == 0 || stars == 1 && isAtEnd ? nil : "'\(value.prefix(80))': one '*' may stand at the start or the end"
   }
@@ -196,7 +199,7 @@ extension AuthorizationPolicy.Condition: FieldDecodable {
   private static func problem(ofKey key: String) -> String? {
     if plainKeys.contains(key) { return nil }
     for prefix in ["request.headers", "request.auth.claims", "experimental.envoy.filters."] where key.hasPrefix(prefix) {
-      let name = key.utf8.firstIndex(of: 0x5B).map { key[$0...].dropFirst().dropLast() } ?? ""
+      let name = key.utf8.firstIndex(of: ASCII.leftBracket).map { key[$0...].dropFirst().dropLast() } ?? ""
       return key.hasSuffix("]") && !name.isEmpty ? nil : "'\(key.prefix(80))' needs a name in brackets"
     }
     switch key {

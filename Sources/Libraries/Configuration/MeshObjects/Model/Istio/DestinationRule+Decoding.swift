@@ -227,7 +227,7 @@ extension DestinationRule.ConsistentHash: FieldDecodable {
       let value = fields.text("value")
       let text = value.map { [name] in "\(name)=\($0)" } ?? name
       self.text = text
-      if text.utf8.contains(where: { $0 < 0x20 || $0 == 0x3B || $0 == 0x2C || $0 >= 0x7F }) {
+      if text.utf8.contains(where: { $0 < ASCII.space || $0 == ASCII.semicolon || $0 == ASCII.comma || $0 >= ASCII.delete }) {
         fields.error("name", "an attribute has no ';', ',' or control characters")
       }
     }
@@ -263,7 +263,8 @@ extension DestinationRule.LocalitySetting.Failover: FieldDecodable {
     from = fields.requiredString("from")
     to = fields.requiredString("to")
     if from == to && !from.isEmpty { fields.error("to", "a region cannot fail over to itself") }
-    for name in ["from", "to"] where (name == "from" ? from : to).utf8.contains(where: { $0 == 0x2F || $0 == 0x2A }) {
+    for name in ["from", "to"]
+    where (name == "from" ? from : to).utf8.contains(where: { $0 == ASCII.slash || $0 == ASCII.asterisk }) {
       fields.error(name, "must name a region only")
     }
   }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// References to gateways: `mesh`, or `namespace/name`.
 package enum GatewayName {
   package static let mesh = "mesh"
@@ -16,7 +18,7 @@ package enum GatewayName {
   package static func resolve(_ name: String, namespace: String) -> String {
     if name == mesh { return mesh }
     if name.hasPrefix("./") { return "\(namespace)/\(name.dropFirst(2))" }
-    if name.utf8.contains(0x2F) { return name }
+    if name.utf8.contains(ASCII.slash) { return name }
     // The legacy form `name.namespace…`.
     let parts = name.split(separator: ".", maxSplits: 2).map(String.init)
     return parts.count >= 2 ? "\(parts[1])/\(parts[0])" : "\(namespace)/\(name)"

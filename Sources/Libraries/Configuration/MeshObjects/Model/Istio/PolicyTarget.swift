@@ -80,7 +80,9 @@ extension Fields {
     }
     for (key, value) in labels.sorted(by: { $0.key < $1.key }) {
       if key.isEmpty { error(name, "key must not be empty") }
-      if key.utf8.contains(0x2A) || value.utf8.contains(0x2A) { error(name, "wildcard is not supported in selector") }
+      if key.utf8.contains(ASCII.asterisk) || value.utf8.contains(ASCII.asterisk) {
+        error(name, "wildcard is not supported in selector")
+      }
       if value.utf8.count > 63 { error(name, "a label value has at most 63 bytes") }
     }
   }

@@ -181,7 +181,9 @@ private struct WasmModule: FieldDecodable {
 
 extension ModuleSource {
   static func check(digest: String, at path: FieldPath, into report: inout Report) {
-    let isHexadecimal = digest.utf8.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
+    let isHexadecimal = digest.utf8.allSatisfy {
+      (ASCII.zero...ASCII.nine).contains($0) || (ASCII.lowerA...ASCII.lowerF).contains($0)
+    }
     if digest.utf8.count != 64 || !isHexadecimal { report.error(path, "must be 64 lower-case hexadecimal digits") }
   }
 }

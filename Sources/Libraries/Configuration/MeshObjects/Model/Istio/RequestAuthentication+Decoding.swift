@@ -86,7 +86,7 @@ extension RequestAuthentication.ClaimHeader: FieldDecodable {
   init(_ fields: inout Fields) {
     header = fields.requiredString("header")
     claim = fields.requiredString("claim")
-    let isName = header.utf8.allSatisfy { NameForm.isAlphanumeric($0) || $0 == 0x2D || $0 == 0x5F }
+    let isName = header.utf8.allSatisfy { NameForm.isAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.underscore }
     if !header.isEmpty && !isName {
       fields.error("header", "'\(header.prefix(80))' is not a header name")
     }

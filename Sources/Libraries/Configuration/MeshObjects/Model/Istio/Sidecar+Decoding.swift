@@ -99,7 +99,7 @@ extension Sidecar.Host {
     if isExcluded { namespace.removeFirst() }
     guard ["*", ".", "~"].contains(namespace) || NameForm.isLabel(namespace) else { return nil }
     let name = parts[1]
-    guard name == "*" || name.utf8.contains(0x2E), !name.hasPrefix("*") || name == "*" || name.hasPrefix("*.") else {
+    guard name == "*" || name.utf8.contains(ASCII.dot), !name.hasPrefix("*") || name == "*" || name.hasPrefix("*.") else {
       return nil
     }
     guard NameForm.isWildcardHost(name) else { return nil }

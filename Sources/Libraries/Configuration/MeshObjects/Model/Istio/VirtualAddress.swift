@@ -1,3 +1,5 @@
+import Primitives
+
 /// Virtual addresses of ServiceEntries (Istio, ServiceEntry `addresses`).
 package enum VirtualAddress {
   package static let label = "networking.istio.io/enable-autoallocate-ip"
@@ -11,7 +13,7 @@ package enum VirtualAddress {
 
   /// As authorities have it: IPv6 in brackets, too (RFC 3986 3.2.2).
   package static func names(_ address: String) -> [String] {
-    address.utf8.contains(0x3A) ? [address, "[\(address)]"] : [address]
+    address.utf8.contains(ASCII.colon) ? [address, "[\(address)]"] : [address]
   }
 
   /// Not for wildcards, not where the client's own destination is called, and not where the label says `false`.

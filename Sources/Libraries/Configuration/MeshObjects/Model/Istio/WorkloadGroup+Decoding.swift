@@ -1,3 +1,5 @@
+import Primitives
+
 extension WorkloadGroup: FieldDecodable {
   init(_ fields: inout Fields) {
     let metadata: Metadata? = fields.object("metadata")
@@ -65,7 +67,7 @@ extension WorkloadGroup.Header: FieldDecodable {
   init(_ fields: inout Fields) {
     name = fields.requiredString("name")
     value = fields.string("value") ?? ""
-    let isName = name.utf8.allSatisfy { NameForm.isAlphanumeric($0) || $0 == 0x2D || $0 == 0x5F }
+    let isName = name.utf8.allSatisfy { NameForm.isAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.underscore }
     if !isName { fields.error("name", "'\(name.prefix(80))' is not a header name: use letters, digits, '-' and '_'") }
   }
 }

@@ -32,7 +32,7 @@ package struct IngressRules {
   private static func name(_ parts: String...) -> String { parts.joined(separator: "_") }
 
   /// Whether an object was made of an Ingress.
-  package static func made(_ key: ObjectKey) -> Bool { key.name.utf8.contains(0x5F) }
+  package static func made(_ key: ObjectKey) -> Bool { key.name.utf8.contains(ASCII.underscore) }
 
   /// The Ingress that a Gateway was made of, or else the Gateway.
   static func origin(of gateway: ObjectKey) -> ObjectKey {

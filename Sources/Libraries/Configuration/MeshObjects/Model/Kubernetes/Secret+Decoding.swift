@@ -11,7 +11,8 @@ extension Secret: FieldDecodable {
     data = [:]
     if isSealed { return }
     for (key, text) in encoded.sorted(by: { $0.key < $1.key }) {
-      let compact = String(decoding: text.utf8.filter { $0 != 0x0A && $0 != 0x0D && $0 != 0x20 }, as: UTF8.self)
+      let compact = String(
+        decoding: text.utf8.filter { $0 != ASCII.newline && $0 != ASCII.carriageReturn && $0 != ASCII.space }, as: UTF8.self)
       guard let bytes = Base64.decode(compact) else {
         // The value itself must not reach a message.
         fields.report.error(fields.path / "data" / key, "not base64", hint: "plain text belongs into stringData")

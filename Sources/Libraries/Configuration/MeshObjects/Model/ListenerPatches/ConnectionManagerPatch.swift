@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Reads Envoy's `HttpConnectionManager`.
@@ -164,7 +165,7 @@ extension Fields {
   /// A text that the proxy writes into a header; nil for an empty one.
   mutating func headerValue(_ snake: String) -> String? {
     guard let text = envoyString(snake), !text.isEmpty else { return nil }
-    if text.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) { return text }
+    if text.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete }) { return text }
     error(spelling(snake), "a header cannot hold control characters")
     return nil
   }

@@ -20,7 +20,8 @@ struct HTTPAuthorizer: FieldDecodable {
       fields.report.deprecated(fields.path / "includeHeadersInCheck", use: "includeRequestHeadersInCheck")
     }
     for (name, value) in fields.stringMap("includeAdditionalHeadersInCheck").sorted(by: { $0.key < $1.key }) {
-      guard NameForm.isFieldName(name), value.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F || $0 == 0x09 }) else {
+      guard NameForm.isFieldName(name), value.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete || $0 == ASCII.tab })
+      else {
         fields.error("includeAdditionalHeadersInCheck", "'\(name.prefix(80))' and its value are no header field")
         continue
       }
@@ -36,7 +37,7 @@ struct HTTPAuthorizer: FieldDecodable {
   private static func field(_ name: String, _ value: String, at place: FieldPath, _ report: inout Report)
     -> HeaderOperations.Field
   {
-    guard !value.utf8.contains(0x25) || CommandFormat(value)?.problems.isEmpty == true else {
+    guard !value.utf8.contains(ASCII.percent) || CommandFormat(value)?.problems.isEmpty == true else {
       report.warning(
         place, "the value of \(name) is sent as it is written: its % is no operator that Envoy knows",
         hint: "write %% for a percent sign, or an operator such as %REQ(:path)%")
@@ -102,11 +103,11 @@ extension Fields {
   fileprivate mutating func fieldPatterns(_ name: String) -> [ValueMatch] {
     strings(name).enumerated().compactMap { index, text in
       let text = text.utf8.map(ASCII.lowercased)
-      let stars = text.count { $0 == 0x2A }
-      if text == [0x2A] { return .present }
+      let stars = text.count { $0 == ASCII.asterisk }
+      if text == [ASCII.asterisk] { return .present }
       if stars == 0, !text.isEmpty { return .exact(text) }
-      if stars == 1, text.last == 0x2A { return .prefix(Array(text.dropLast())) }
-      if stars == 1, text.first == 0x2A { return .suffix(Array(text.dropFirst())) }
+      if stars == 1, text.last == ASCII.asterisk { return .prefix(Array(text.dropLast())) }
+      if stars == 1, text.first == ASCII.asterisk { return .suffix(Array(text.dropFirst())) }
       report.error((path / name)[index], "must be a name, with at most one * at its beginning or end")
       return nil
     }
@@ -116,6 +117,6 @@ extension Fields {
 extension ExternalAuthorizer.HTTPForm {
   /// With a query, as in `/auth?group=admins&rd=`, the request's path becomes the value of the last parameter.
   static func isPathPrefix(_ text: String) -> Bool {
-    text.utf8.first == 0x2F && !text.utf8.contains { $0 <= 0x20 || $0 == 0x23 || $0 >= 0x7F }
+    text.utf8.first == ASCII.slash && !text.utf8.contains { $0 <= ASCII.space || $0 == ASCII.hash || $0 >= ASCII.delete }
   }
 }

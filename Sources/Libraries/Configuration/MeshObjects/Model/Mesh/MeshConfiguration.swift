@@ -106,7 +106,7 @@ extension MeshConfiguration {
 extension String {
   /// Without blanks and line ends around it.
   fileprivate var trimmed: String {
-    let isBlank: (UInt8) -> Bool = { $0 == 0x20 || $0 == 0x0A || $0 == 0x0D || $0 == 0x09 }
+    let isBlank: (UInt8) -> Bool = { $0 == ASCII.space || $0 == ASCII.newline || $0 == ASCII.carriageReturn || $0 == ASCII.tab }
     return String(decoding: utf8.drop(while: isBlank).reversed().drop(while: isBlank).reversed(), as: UTF8.self)
   }
 }

@@ -60,7 +60,9 @@ extension Fields {
     let name = requiredString("key").lowercased()
     let value = scalar("value") ?? ""
     HeaderValueForm.checkOperators(value, at: path / "value", into: &report)
-    if value.utf8.contains(where: { $0 == 0 || $0 == 0x0A || $0 == 0x0D }) { error("value", "a header's value is one line") }
+    if value.utf8.contains(where: { $0 == 0 || $0 == ASCII.newline || $0 == ASCII.carriageReturn }) {
+      error("value", "a header's value is one line")
+    }
     return isChangeable(name, at: "key") ? HeaderOperations.Field(name: name, written: value) : nil
   }
 

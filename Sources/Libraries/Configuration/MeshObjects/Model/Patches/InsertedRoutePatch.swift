@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 extension PatchTranslation {
@@ -103,7 +104,7 @@ extension Fields {
 
   private mutating func urlPart(_ snake: String) -> [UInt8]? {
     guard let text = envoyString(snake), !text.isEmpty else { return nil }
-    if !text.utf8.allSatisfy({ (0x21..<0x7F).contains($0) }) {
+    if !text.utf8.allSatisfy({ (ASCII.exclamationMark..<ASCII.delete).contains($0) }) {
       error(spelling(snake), "is no part of a URL", hint: "percent-encode blanks, line ends and letters outside ASCII")
     }
     return Array(text.utf8)

@@ -19,7 +19,7 @@ public enum RateLimitConfiguration {
   /// At most, told without reading them.
   static func compiledBytes(of map: ConfigMap) -> Int {
     map.data.values.filter(mayHoldLimits).sum { text in
-      let hasAliases = text.utf8.contains(0x26) && text.utf8.contains(0x2A)
+      let hasAliases = text.utf8.contains(ASCII.ampersand) && text.utf8.contains(ASCII.asterisk)
       return min(ConfigLimits.nodesMax, text.utf8.count * (hasAliases ? ConfigLimits.aliasGrowthMax : 1) / 4) * 64
     }
   }
@@ -79,7 +79,7 @@ public enum RateLimitConfiguration {
       // What the service's own statistics and answers say.
       fields.ignore("detailed_metric", "value_to_metric", "metadata")
       rule.next = fields.level()
-      if isShared && value?.contains(0x2A) != true {
+      if isShared && value?.contains(ASCII.asterisk) != true {
         fields.error("share_threshold", "only values with an asterisk can share a limit")
       }
     }
@@ -124,8 +124,10 @@ extension RateLimitDomain.Level {
   /// False when there is one for the same already.
   fileprivate mutating func add(_ item: RateLimitConfiguration.Descriptor) -> Bool {
     guard let value = item.value else { return others.updateValue(item.rule, forKey: item.key) == nil }
-    guard value.contains(0x2A) else { return exact.updateValue(item.rule, forKey: Entry(key: item.key, value: value)) == nil }
-    let parts = value.split(separator: 0x2A, omittingEmptySubsequences: false).map(Array.init)
+    guard value.contains(ASCII.asterisk) else {
+      return exact.updateValue(item.rule, forKey: Entry(key: item.key, value: value)) == nil
+    }
+    let parts = value.split(separator: ASCII.asterisk, omittingEmptySubsequences: false).map(Array.init)
     if wildcards.contains(where: { $0.key == item.key && $0.parts == parts }) { return false }
     wildcards.append(Wildcard(key: item.key, parts: parts, rule: item.rule, isShared: item.isShared))
     return true

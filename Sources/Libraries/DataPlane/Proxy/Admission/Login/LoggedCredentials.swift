@@ -1,4 +1,5 @@
 import HTTPCodec
+import Primitives
 import SnapshotModel
 import Traffic
 
@@ -18,7 +19,7 @@ enum LoggedCredentials {
       exchange.head.setTarget(path: sent.path, query: sent.query)
       exchange.original.target = exchange.head.target
       if exchange.head.headers.contains(.originalPath) {
-        exchange.head.headers.set(Names.originalPath, sent.path + [0x3F] + sent.query)
+        exchange.head.headers.set(Names.originalPath, sent.path + [ASCII.questionMark] + sent.query)
       }
     }
     exchange.head.setTarget(path: masked.path, query: masked.query)

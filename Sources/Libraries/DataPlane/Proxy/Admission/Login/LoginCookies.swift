@@ -68,7 +68,7 @@ final class LoginCookies {
   /// The sealed session. Its first part begins with the number of parts, so that a leftover of a longer one does no harm.
   func sessionValue(in cookies: RequestCookies) -> [UInt8]? {
     guard let first = cookies["\(name)-0"], let digit = first.first else { return nil }
-    let count = Int(digit) - 0x30
+    let count = Int(digit) - Int(ASCII.zero)
     guard (1...LoginLimits.cookiePartsMax).contains(count) else { return nil }
     return (1..<count).reduce(into: Array(first.dropFirst())) { $0 += cookies["\(name)-\($1)"] ?? [] }
   }

@@ -125,7 +125,8 @@ final class Export: TimerHandler {
   private func request(_ batch: ExportQueue.Batch) -> ServiceCall.Request? {
     if case .zipkin(let path) = key.receiver.form {
       return ServiceCall.Request(
-        postTo: path, of: key.receiver, [0x5B] + batch.bytes.dropLast() + [0x5D], type: "application/json")
+        postTo: path, of: key.receiver, [ASCII.leftBracket] + batch.bytes.dropLast() + [ASCII.rightBracket],
+        type: "application/json")
     }
     return ServiceCall.Request(
       key.format == nil ? .traces : .logs, OTLPMessage.request(batch.bytes, of: resource), to: key.receiver)

@@ -126,7 +126,7 @@ struct PastRequestRecorder {
   /// Before any rewrite, without the query.
   private var pathAsSent: Range<Int> {
     guard let target = exchange.original.target else { return exchange.head.path }
-    let end = target.first { exchange.head.headers.bytes[$0] == 0x3F } ?? target.upperBound
+    let end = target.first { exchange.head.headers.bytes[$0] == ASCII.questionMark } ?? target.upperBound
     return target.lowerBound..<end
   }
 

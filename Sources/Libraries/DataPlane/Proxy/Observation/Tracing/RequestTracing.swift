@@ -85,7 +85,7 @@ struct RequestTracing {
     let match = exchange.routing.plan.route?.match.flatMap { route.matches.indices.contains($0) ? route.matches[$0].path : nil }
     switch match {
     case .exact(let path): out += path
-    case .prefix(let path), .segmentPrefix(let path): out += path + [0x2A]
+    case .prefix(let path), .segmentPrefix(let path): out += path + [ASCII.asterisk]
     case .regex(let pattern): out += pattern.source.utf8
     case nil: out += "/*".utf8
     }

@@ -95,7 +95,7 @@ extension SpanWriter {
         case .command(let command, let max):
           let start = text.count
           values.append(command, max: max, to: &text)
-          if text.count == start { text.append(0x2D) }
+          if text.count == start { text.append(ASCII.hyphen) }
         }
       }
     }

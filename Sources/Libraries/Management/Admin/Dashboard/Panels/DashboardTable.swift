@@ -13,7 +13,7 @@ struct DashboardTable {
   init(shape: UInt32) { json = Array("{\"shape\":\(shape)".utf8) }
 
   private mutating func begin() {
-    if !isFirst { json.append(0x2C) }
+    if !isFirst { json.append(ASCII.comma) }
     isFirst = false
   }
 
@@ -36,7 +36,7 @@ struct DashboardTable {
       out.write(decimal: digits / scale)
       var rest = digits % scale
       var unit = scale
-      if rest > 0 { out.write(0x2E) }
+      if rest > 0 { out.write(ASCII.dot) }
       while rest > 0 {
         unit /= 10
         out.write(decimal: rest / unit)
@@ -47,11 +47,11 @@ struct DashboardTable {
 
   mutating func list(_ body: (inout DashboardTable) -> Void) {
     begin()
-    json.append(0x5B)
+    json.append(ASCII.leftBracket)
     isFirst = true
     body(&self)
     isFirst = false
-    json.append(0x5D)
+    json.append(ASCII.rightBracket)
   }
 
   mutating func list(named name: String, _ body: (inout DashboardTable) -> Void) {
