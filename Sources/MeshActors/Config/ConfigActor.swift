@@ -3,7 +3,6 @@ import Consensus
 import Distributed
 import Membership
 import MeshObjects
-import Networking
 import Primitives
 import Sites
 import SnapshotModel

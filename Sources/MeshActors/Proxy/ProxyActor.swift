@@ -1,7 +1,6 @@
 import Distributed
 import Inspection
 import Membership
-import Primitives
 import Proxy
 import Telemetry
 import Traffic

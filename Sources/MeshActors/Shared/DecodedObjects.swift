@@ -2,7 +2,6 @@ import Cluster
 import Consensus
 import MeshObjects
 import Primitives
-import SnapshotModel
 
 /// Objects of the log decoded once, and again only when they were written anew.
 public struct DecodedObjects: Sendable {

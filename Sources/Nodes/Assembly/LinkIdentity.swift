@@ -1,6 +1,5 @@
 import Cluster
 import Networking
-import Primitives
 import Transport
 
 extension LocalNode {

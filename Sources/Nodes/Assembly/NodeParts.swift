@@ -3,12 +3,9 @@ import Cluster
 import Consensus
 import FoundationEssentials
 import Glibc
-import Membership
 import MeshActors
 import Networking
 import Primitives
-import Proxy
-import SnapshotModel
 import Transport
 
 /// The options, storage and identity of a node before anything runs. `NodeAssembly` builds the rest from them.

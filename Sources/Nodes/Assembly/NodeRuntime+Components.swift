@@ -1,9 +1,7 @@
 import Admin
 import Cluster
 import Controllers
-import EnvoyAPI
 import MeshActors
-import Networking
 import Primitives
 import Proxy
 import Synchronization

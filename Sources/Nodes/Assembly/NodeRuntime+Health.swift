@@ -3,7 +3,6 @@ import Consensus
 import Controllers
 import MeshActors
 import MeshObjects
-import Networking
 import Problems
 import Proxy
 import SnapshotModel

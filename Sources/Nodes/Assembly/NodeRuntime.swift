@@ -3,17 +3,14 @@ import Cluster
 import Consensus
 import Controllers
 import EnvoyAPI
-import HTTPClient
 import HTTPServer
 import Membership
 import MeshActors
-import MeshObjects
 import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
-import Telemetry
 import Transport
 
 /// One node: its parts built in order, started in order, and stopped in the opposite one.

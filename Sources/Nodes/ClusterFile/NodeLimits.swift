@@ -1,5 +1,4 @@
 import MeshObjects
-import Primitives
 import Proxy
 
 /// `limits` of the cluster file: the resources and timeouts of a node's proxy. An absent field keeps its default, which follows

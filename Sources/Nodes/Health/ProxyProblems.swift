@@ -1,6 +1,5 @@
 import Controllers
 import MeshActors
-import MeshObjects
 import Primitives
 import Problems
 import Proxy

@@ -2,7 +2,6 @@ import Admin
 import Controllers
 import MeshActors
 import Networking
-import Primitives
 import Problems
 
 /// Looks after the ports of attached units that do not run.

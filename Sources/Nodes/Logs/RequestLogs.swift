@@ -2,7 +2,6 @@ import Cluster
 import Proxy
 import SnapshotModel
 import Synchronization
-import Telemetry
 
 /// The files that objects have requests logged to, each opened once.
 final class RequestLogs: Sendable {

@@ -2,14 +2,11 @@ import Admin
 import Cluster
 import Consensus
 import Controllers
-import HTTPCodec
 import Membership
 import MeshActors
-import Networking
 import Primitives
 import Problems
 import Proxy
-import SnapshotModel
 import Telemetry
 
 /// All that a node measures: its own numbers, and Istio's of the traffic.

@@ -4,7 +4,6 @@ import MeshActors
 import MeshObjects
 import Networking
 import Primitives
-import SnapshotModel
 
 /// Names of a cluster that its policies and hosts are written with; nil where a backup shows the default, or nothing.
 public struct RestoredDomains: Sendable {

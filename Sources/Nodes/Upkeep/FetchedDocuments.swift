@@ -4,7 +4,6 @@ import Controllers
 import MeshActors
 import Problems
 import Proxy
-import SnapshotModel
 import Telemetry
 
 /// The key sets, SPIFFE bundles and modules that the node fetches for its configuration.

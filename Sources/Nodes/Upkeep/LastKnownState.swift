@@ -1,7 +1,6 @@
 import Cluster
 import Consensus
 import Controllers
-import Membership
 import MeshActors
 import Primitives
 

@@ -1,5 +1,4 @@
 import Distributed
-import Primitives
 import Synchronization
 
 /// The actors that live on this node, by name.

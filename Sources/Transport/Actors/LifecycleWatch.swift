@@ -1,5 +1,4 @@
 import Distributed
-import Primitives
 
 /// Why a watched actor is gone.
 public enum Termination: Hashable, Sendable {

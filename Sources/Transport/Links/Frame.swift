@@ -1,5 +1,3 @@
-import Primitives
-
 /// A priority class on a link. A lower raw value is always served first.
 public enum Lane: UInt8, CaseIterable, Sendable {
   /// Raft, membership, leases, keep-alives.

@@ -1,5 +1,3 @@
-import Primitives
-
 /// Why a byte stream is not one of frames; the link that carries it is closed.
 public enum FrameError: Error, Hashable, Sendable, CustomStringConvertible {
   /// A frame announces more bytes than a frame may have.

@@ -1,5 +1,3 @@
-import Primitives
-
 /// The outcome of sending a message on a link.
 public enum SendResult: Hashable, Sendable {
   /// The frame waits in its lane or was written; delivery is not promised.

@@ -3,7 +3,6 @@ import CLinux
 import Capture
 import Glibc
 import Networking
-import Primitives
 import Synchronization
 
 /// A network namespace in which every connection of an application, and every DNS query, gets to the node: a container's, or a new

@@ -1,6 +1,5 @@
 import Admin
 import Nodes
-import Primitives
 
 /// The options of `attach` that describe a workload, as a unit passes them on.
 struct AttachOptions {

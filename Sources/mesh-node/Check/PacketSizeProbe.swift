@@ -1,7 +1,6 @@
 import CLinux
 import Glibc
 import Networking
-import Primitives
 
 /// Finds a path that takes connections and loses packets of full size. The peer's kernel acknowledges them, so its node may be busy.
 final class PacketSizeProbe {

@@ -2,7 +2,6 @@ import Admin
 import Cluster
 import FoundationEssentials
 import Glibc
-import MeshObjects
 import Primitives
 
 extension Command {

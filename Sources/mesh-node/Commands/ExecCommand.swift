@@ -1,8 +1,6 @@
 import Admin
-import Capture
 import Glibc
 import Nodes
-import Primitives
 import SnapshotModel
 
 extension Command {

@@ -1,4 +1,3 @@
-import Admin
 import Cluster
 import Glibc
 import Nodes

@@ -1,5 +1,4 @@
 import Admin
-import Cluster
 import Glibc
 import Networking
 import Nodes

@@ -1,6 +1,5 @@
 import Admin
 import FoundationEssentials
-import Primitives
 
 extension Command {
   static let tap = Command(

@@ -1,6 +1,3 @@
-import Nodes
-import Primitives
-
 extension Command {
   static let demo = Command(
     "demo", .run, scope: .node, summary: "run three nodes, Bookinfo and a little traffic on this machine",

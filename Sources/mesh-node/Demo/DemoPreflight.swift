@@ -2,7 +2,6 @@ import Cluster
 import FoundationEssentials
 import Networking
 import Nodes
-import Primitives
 
 /// What has to be true before the demo starts nodes. Every check comes before anything is deleted.
 enum DemoPreflight {

@@ -1,6 +1,5 @@
 import Glibc
 import Nodes
-import Primitives
 
 extension Command {
   static let maintenance: Command = .init(

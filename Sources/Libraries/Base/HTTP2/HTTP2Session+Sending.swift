@@ -1,4 +1,3 @@
-import HTTPCodec
 import Primitives
 
 // What waits in the session, turned into bytes for the connection.

@@ -1,5 +1,3 @@
-import Primitives
-
 extension RequestHead {
   /// Replaces the request line, which is checked and normalised like a client's. False, and no change, when it is invalid, or
   /// when the new method would frame the response differently from what the client expects.

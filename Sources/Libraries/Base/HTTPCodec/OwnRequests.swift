@@ -1,5 +1,3 @@
-import Primitives
-
 extension RequestHead {
   /// The head of a request of our own. Nil when a part of it could not stand in a request.
   ///

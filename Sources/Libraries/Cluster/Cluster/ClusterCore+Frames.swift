@@ -1,7 +1,6 @@
 import Consensus
 import Membership
 import Networking
-import Primitives
 import Transport
 
 extension ClusterCore {

@@ -1,7 +1,6 @@
 import Consensus
 import Membership
 import Primitives
-import Transport
 
 /// What this node knows of its cluster at one moment. A value: whoever reads it keeps it.
 public struct ClusterView: Sendable {

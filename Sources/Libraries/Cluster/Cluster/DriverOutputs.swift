@@ -1,6 +1,4 @@
-import Consensus
 import Membership
-import Primitives
 import Transport
 
 /// Breaks the circle between the core and its drivers: outputs go through here to the core, once there is one.

@@ -1,4 +1,3 @@
-import MeshObjects
 import Primitives
 import SnapshotModel
 

@@ -1,4 +1,3 @@
-import MeshObjects
 import SnapshotModel
 
 /// Where the destinations of rules lead.

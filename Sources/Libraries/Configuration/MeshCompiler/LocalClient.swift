@@ -1,4 +1,3 @@
-import MeshObjects
 import SnapshotModel
 
 /// A workload of this node, and which table it uses.

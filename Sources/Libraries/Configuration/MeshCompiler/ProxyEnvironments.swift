@@ -1,5 +1,4 @@
 import MeshObjects
-import Primitives
 import SnapshotModel
 
 /// The `environmentVariables` of ProxyConfigs, which in Istio are those of the sidecar and so of its Lua scripts and its tracer.

@@ -1,5 +1,3 @@
-import Primitives
-
 public typealias ClusterIndex = Int
 
 /// One destination of routes: service × port × subset, with the traffic policy in force.

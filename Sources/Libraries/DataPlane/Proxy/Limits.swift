@@ -1,4 +1,3 @@
-import Primitives
 import Telemetry
 
 /// Bounds of the data plane. What a client or an application can make grow is counted here, with its unit and reason.

@@ -1,5 +1,4 @@
 import CLinux
-import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel

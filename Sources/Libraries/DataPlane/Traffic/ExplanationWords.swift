@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 // Words of policies and conditions as users write them.

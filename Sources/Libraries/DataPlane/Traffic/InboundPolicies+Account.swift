@@ -1,5 +1,3 @@
-import HTTPCodec
-import Primitives
 import SnapshotModel
 
 extension InboundPolicies {

@@ -1,5 +1,4 @@
 import HTTPCodec
-import Primitives
 
 /// The request of an inbound call as one reference: policies look at it in many steps, and every copy of a head counts references to
 /// its parts. It serves one request after another.

@@ -1,5 +1,4 @@
 import HTTPCodec
-import Primitives
 
 /// A request as the decisions see it: ranges over the bytes of its head, so that reading copies nothing.
 ///

@@ -1,5 +1,4 @@
 import Primitives
-import SnapshotModel
 import Synchronization
 
 /// How many requests began within a time that slides, to a tenth of it (Envoy, `budget_interval`).

@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 /// Where a route stands in its table: plain integers, so keeping one costs no reference counting.

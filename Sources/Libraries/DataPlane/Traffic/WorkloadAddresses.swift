@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 /// Finds workloads by the address and port that their applications have without the mesh.

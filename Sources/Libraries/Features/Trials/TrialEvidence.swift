@@ -1,5 +1,4 @@
 import Inspection
-import Primitives
 
 /// The judge's sums for each pair that the trial nodes have.
 struct TrialEvidence: Sendable {

@@ -1,6 +1,5 @@
 import Cluster
 import Consensus
-import Membership
 import Networking
 import Primitives
 import Transport

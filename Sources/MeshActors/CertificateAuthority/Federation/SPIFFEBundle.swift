@@ -1,4 +1,3 @@
-import MeshObjects
 import Networking
 import Primitives
 

@@ -1,7 +1,6 @@
 import HTTPClient
 import Networking
 import Primitives
-import SnapshotModel
 
 /// Keeps the SPIFFE bundles that the mesh's configuration names (Istio, `caCertificates[].spiffeBundleUrl`): asks for each as
 /// often as it wants to be asked, keeps the last good one, in memory and on the disk, and hands on what has changed.

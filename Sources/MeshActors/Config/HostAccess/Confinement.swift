@@ -1,6 +1,5 @@
 import Cluster
 import MeshCompiler
-import MeshObjects
 import Networking
 import Primitives
 import Proxy

@@ -5,7 +5,6 @@ import Membership
 import Networking
 import Proxy
 import SnapshotModel
-import Synchronization
 
 /// The addresses that the node's own clients may call for an object: ACME and name servers, OpenID providers, and the servers
 /// of key sets and modules.

@@ -1,5 +1,4 @@
 import Networking
-import Primitives
 
 /// Asks whether a port takes connections.
 final class ConnectProbe: EventHandler {

@@ -1,5 +1,4 @@
 import Capture
-import Membership
 import Primitives
 import SnapshotModel
 import Synchronization

@@ -1,5 +1,3 @@
-import Cluster
-import Membership
 import MeshCompiler
 import Primitives
 import Proxy

@@ -1,6 +1,5 @@
 import Cluster
 import Consensus
-import Membership
 import Primitives
 import Telemetry
 import Transport

@@ -1,4 +1,3 @@
-import Inspection
 import Membership
 import Primitives
 import Transport

@@ -3,7 +3,6 @@ import Inspection
 import Primitives
 import Problems
 import Telemetry
-import Traffic
 
 extension TrafficReport {
   /// The report of a worker node without its claims about the cluster, and about calls between other namespaces.

@@ -1,5 +1,4 @@
 import Consensus
-import MeshObjects
 
 /// What a node leaves out after it has died twice: a filter, or the objects of the revision. With each further death it goes
 /// further back.

@@ -1,4 +1,3 @@
-import Membership
 import Networking
 import Primitives
 import Transport

@@ -1,14 +1,10 @@
 import Cluster
 import Consensus
-import JOSE
 import MeshCompiler
 import MeshObjects
 import Networking
 import Primitives
-import Proxy
 import SnapshotModel
-import Telemetry
-import Traffic
 
 /// Answers from what was compiled last.
 extension SnapshotPublisher {

@@ -1,7 +1,5 @@
-import Capture
 import Cluster
 import Consensus
-import JOSE
 import Membership
 import MeshCompiler
 import MeshObjects
@@ -10,7 +8,6 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
-import Telemetry
 import Traffic
 
 /// Keeps this node's data plane true to the cluster: compiles what is known into a snapshot and has the workers serve it.

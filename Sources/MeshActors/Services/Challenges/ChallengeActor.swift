@@ -1,8 +1,6 @@
 import Cluster
 import Consensus
 import Distributed
-import Membership
-import Primitives
 import Transport
 
 /// Tells the node that orders a certificate when this node's gateways answer its challenges.

@@ -1,6 +1,5 @@
 import Cluster
 import HTTPServer
-import Primitives
 import Transport
 
 /// Has control nodes sign the JWT-SVIDs of a worker node's workloads: nobody believes that node's own key.

@@ -1,5 +1,4 @@
 import Distributed
-import Primitives
 import Transport
 
 /// Tells what a report about this node needs (`mesh-node diagnose`).

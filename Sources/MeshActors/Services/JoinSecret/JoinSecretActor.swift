@@ -3,7 +3,6 @@ import Consensus
 import Distributed
 import MeshObjects
 import Primitives
-import SnapshotModel
 import Transport
 
 /// Brings the join secret to all members, so that it is lost with no single host, and seals the configuration's Secrets anew.

@@ -2,7 +2,6 @@ import Cluster
 import Consensus
 import Distributed
 import Membership
-import MeshObjects
 import Primitives
 import Proxy
 import SnapshotModel

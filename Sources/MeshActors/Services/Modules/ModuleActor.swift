@@ -1,5 +1,4 @@
 import Distributed
-import Primitives
 import Transport
 
 /// Passes WebAssembly modules to other nodes, so that the cluster fetches each once.

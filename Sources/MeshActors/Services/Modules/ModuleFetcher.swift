@@ -1,7 +1,6 @@
 import Cluster
 import Glibc
 import HTTPClient
-import HTTPCodec
 import Networking
 import Primitives
 import Proxy

@@ -1,6 +1,5 @@
 import Cluster
 import Dispatch
-import HTTPClient
 import Membership
 import Networking
 import Primitives

@@ -1,7 +1,6 @@
 import Cluster
 import Consensus
 import Distributed
-import Membership
 import Primitives
 import Traffic
 import Transport

@@ -1,5 +1,4 @@
 import Cluster
-import Primitives
 import Proxy
 import Traffic
 import Transport

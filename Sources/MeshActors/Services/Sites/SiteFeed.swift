@@ -2,11 +2,9 @@ import Cluster
 import Consensus
 import Membership
 import MeshCompiler
-import Networking
 import Primitives
 import Proxy
 import Sites
-import SnapshotModel
 import Synchronization
 
 /// Turns the log's records and the borders' rows into this node's snapshot of other sites.

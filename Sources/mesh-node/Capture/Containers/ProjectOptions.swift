@@ -1,6 +1,5 @@
 import Admin
 import Capture
-import Networking
 import Primitives
 
 /// The options of `attach --compose`.

@@ -1,5 +1,4 @@
 import HTTPCodec
-import Primitives
 
 /// Splits what a connection delivers into frames, however it is cut. The body in a DATA frame is passed on as it arrives.
 /// Other frames are passed on whole, and are copied only if they arrive in parts.

@@ -1,5 +1,4 @@
 import HTTPCodec
-import Primitives
 
 /// Joins HEADERS and CONTINUATION frames to header blocks, and decodes these into the heads and trailers of streams.
 struct MessageReader {

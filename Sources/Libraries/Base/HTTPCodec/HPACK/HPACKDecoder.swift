@@ -1,5 +1,3 @@
-import Primitives
-
 /// A header block that is not HPACK. The tables of both sides may differ after it, so the connection has to end.
 public struct HPACKError: Error, Hashable, Sendable {}
 

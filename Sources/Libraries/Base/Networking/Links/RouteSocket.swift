@@ -1,5 +1,4 @@
 import Glibc
-import Primitives
 
 /// Lists this host's interfaces, and adds and removes their addresses, by rtnetlink(7). For one thread.
 public final class RouteSocket {

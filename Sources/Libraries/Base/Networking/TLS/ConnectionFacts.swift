@@ -1,6 +1,5 @@
 import COpenSSL
 import Glibc
-import Primitives
 
 // Facts of a TLS connection and its certificates, for logs and headers. Read on demand, never before.
 extension TLSSession {

@@ -1,5 +1,4 @@
 import COpenSSL
-import Primitives
 
 /// Owns an OpenSSL revocation list. Immutable once made, and OpenSSL lets threads share it.
 final class RevocationHandle: @unchecked Sendable {

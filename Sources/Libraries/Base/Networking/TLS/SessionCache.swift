@@ -1,5 +1,4 @@
 import COpenSSL
-import Primitives
 import Synchronization
 
 /// Owns an OpenSSL session. Immutable once made, and OpenSSL lets threads share it.

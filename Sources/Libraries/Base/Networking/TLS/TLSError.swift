@@ -1,6 +1,5 @@
 import COpenSSL
 import Glibc
-import Primitives
 
 /// Why a certificate, a key, a request for one or a chain was refused. Each reason is distinct, for logs and metrics.
 public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible {

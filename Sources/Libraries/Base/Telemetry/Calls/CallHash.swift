@@ -1,5 +1,3 @@
-import Primitives
-
 /// Tells calls apart in a few instructions. Who finds two calls with one hash has made his own calls be counted as others.
 struct CallHash {
   private(set) var value: UInt64

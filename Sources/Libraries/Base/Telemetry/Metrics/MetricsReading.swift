@@ -1,5 +1,3 @@
-import Primitives
-
 /// Istio's standard metrics of one worker at one moment: a copy that shares everything with the worker until it counts on.
 public struct MetricsReading: Sendable {
   struct Series: Sendable {

@@ -1,5 +1,4 @@
 import Glibc
-import Primitives
 
 /// Keeps the keys of a node to its user.
 public enum PrivateFiles {

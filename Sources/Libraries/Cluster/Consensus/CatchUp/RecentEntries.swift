@@ -1,5 +1,3 @@
-import Primitives
-
 /// The latest entries that were applied, with the history after each: what a node can give to others that are behind.
 public struct RecentEntries: Sendable, Equatable {
   private var entries: [LogEntry] = []

@@ -1,5 +1,3 @@
-import Primitives
-
 /// The auxiliary records that the mesh writes for its own features, by kind. Writing them makes no revision, and `rollback` leaves them.
 public struct MeshRecords: Sendable, Equatable {
   public struct Kind: Hashable, Sendable {

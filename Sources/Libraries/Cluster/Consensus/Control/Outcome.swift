@@ -1,5 +1,3 @@
-import Primitives
-
 /// What a command did. The same on every node, since it is computed from the log alone.
 public enum Outcome: Hashable, Sendable {
   /// Applied; for a change set, `revision` is the new revision.

@@ -1,5 +1,3 @@
-import Primitives
-
 /// The log in memory: a base, the entries after it, and the snapshot that covers everything up to some entry.
 ///
 /// Invariants: entries are contiguous from `base.index + 1`; `base.index` ≤ the snapshot's index ≤ `last.index`;

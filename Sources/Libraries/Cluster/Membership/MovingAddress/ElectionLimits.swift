@@ -1,5 +1,3 @@
-import Primitives
-
 /// Times and sizes of the election of a moving address's holder.
 public enum ElectionLimits {
   /// The kernel removes an address that was not renewed for so long. It counts in seconds, and one would end with a single late renewal.

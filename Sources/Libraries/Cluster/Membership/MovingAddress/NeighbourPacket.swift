@@ -1,5 +1,3 @@
-import Primitives
-
 /// What ARP (RFC 826, 5227) or neighbour discovery (RFC 4861, 4862) says of one address. Packets begin behind the Ethernet header.
 public struct NeighbourPacket: Hashable, Sendable {
   public enum Kind: Hashable, Sendable {

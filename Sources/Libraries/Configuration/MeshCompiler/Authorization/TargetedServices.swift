@@ -1,5 +1,4 @@
 import MeshObjects
-import Primitives
 import SnapshotModel
 
 /// The services that policies refer to, each with the names by which they do.

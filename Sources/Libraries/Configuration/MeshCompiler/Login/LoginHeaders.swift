@@ -1,5 +1,4 @@
 import MeshObjects
-import Primitives
 import SnapshotModel
 
 /// The headers that the logins of one configuration set, and where no client may send them.

@@ -1,5 +1,4 @@
 import MeshObjects
-import Primitives
 import SnapshotModel
 
 /// What is measured, logged and traced of the workloads of this node, by the Telemetry objects of the mesh.

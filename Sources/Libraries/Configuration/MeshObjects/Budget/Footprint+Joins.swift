@@ -1,5 +1,4 @@
 import Primitives
-import SnapshotModel
 
 /// The footprints of objects that select others by labels, or have Secrets and ConfigMaps parsed for them.
 extension Footprint.Draft {

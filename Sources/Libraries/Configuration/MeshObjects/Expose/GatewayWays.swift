@@ -1,5 +1,3 @@
-import SnapshotModel
-
 /// The ways by which requests come in at gateways, and the objects that hang on each.
 ///
 /// It reads the objects as written, and errs towards finding too much: a route counts although its listener may not admit it.

@@ -1,5 +1,3 @@
-import Primitives
-
 /// An object that options of `expose` give a host.
 enum HostPolicy: CaseIterable {
   case login, users, sources, body, rate, compression

@@ -1,5 +1,4 @@
 import Primitives
-import SnapshotModel
 
 /// The policies and Secrets of one host after a run of `expose`. One that no option concerns stays as it is.
 struct HostPolicyPlan {

@@ -1,5 +1,3 @@
-import SnapshotModel
-
 /// The namespaces in which the selector of Istio's Gateway looks for gateways: all, or only the Gateway's own.
 ///
 /// In Istio this is a variable of istiod. Here it stands in a ConfigMap, which `apply` makes of a document that sets the variable.

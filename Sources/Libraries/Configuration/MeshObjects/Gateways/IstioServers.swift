@@ -1,5 +1,3 @@
-import SnapshotModel
-
 /// The servers of Istio's Gateways and Ingresses at one gateway workload, and the ports that they take from the Gateway API.
 ///
 /// The compiler, the status of Gateways and the warnings of a change all go by this.

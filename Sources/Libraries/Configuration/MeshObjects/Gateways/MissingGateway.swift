@@ -1,5 +1,3 @@
-import SnapshotModel
-
 /// Finds the gateway workload that Istio's Gateway was written for, so that `apply` can print the command that adds it.
 enum MissingGateway {
   /// - Parameter key: of the Gateway.

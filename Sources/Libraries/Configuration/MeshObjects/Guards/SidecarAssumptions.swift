@@ -1,5 +1,3 @@
-import Primitives
-
 /// Warns of configuration that counts on a proxy which does not exist here, or on the absence of one that does.
 struct SidecarAssumptions {
   private typealias Problem = References.Problem

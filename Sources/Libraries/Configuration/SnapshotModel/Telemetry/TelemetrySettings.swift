@@ -1,4 +1,3 @@
-import Primitives
 import Telemetry
 
 /// What is measured, logged and traced of a workload's calls (Istio, Telemetry API), by the side on which they are seen.

@@ -1,9 +1,7 @@
-import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Traffic
 
 /// A port of a workload on this node.
 struct InboundTarget: Sendable, Hashable {

@@ -1,6 +1,5 @@
 import HTTP2
 import HTTPCodec
-import Primitives
 import SnapshotModel
 
 /// The settings by which a listener serves HTTP (Envoy, `HttpConnectionManager`): those of the node and the mesh, with the patches

@@ -2,7 +2,6 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
 import Traffic
 
 /// One request at listeners that EnvoyFilters have patched. Other requests have none.

@@ -1,6 +1,5 @@
 import HTTPCodec
 import Networking
-import Primitives
 import Traffic
 
 /// Envoy's `buffer` filter for one request: limits its body, and gives a body that comes in chunks a `content-length`.

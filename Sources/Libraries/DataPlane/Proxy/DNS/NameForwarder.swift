@@ -1,5 +1,4 @@
 import Networking
-import Primitives
 import Traffic
 
 /// Passes the DNS requests that are not the mesh's on to name servers. Confined to its worker.

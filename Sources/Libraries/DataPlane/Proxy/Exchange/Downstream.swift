@@ -1,9 +1,5 @@
 import HTTPCodec
-import Networking
 import Primitives
-import SnapshotModel
-import Telemetry
-import Traffic
 
 /// The client's side of one request, whatever it speaks: an HTTP/1 connection between two heads, or a stream of an HTTP/2
 /// connection. The exchange pulls the request's body from it, as far as it has room, and hands it the answer.

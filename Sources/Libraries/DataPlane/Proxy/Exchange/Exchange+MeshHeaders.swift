@@ -2,7 +2,6 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
-import Traffic
 
 // The headers that a proxy writes and trusts, as the MeshConfig sets them (Istio, `gatewayTopology` and `proxyHeaders`).
 extension Exchange {

@@ -1,8 +1,6 @@
 import HTTPCodec
-import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
 import Traffic
 
 /// Sends the request to the upstream: the head, then the body as it comes from the client.

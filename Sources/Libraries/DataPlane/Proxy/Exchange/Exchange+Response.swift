@@ -1,9 +1,7 @@
-import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
 import Traffic
 
 // How an exchange ends: the upstream's answer, another try, the proxy's own answer, or a client that went away.

@@ -1,5 +1,4 @@
 import HTTPCodec
-import SnapshotModel
 import Traffic
 
 // Every final response reaches the client by these, through the built-in filters: an upstream's, a plug-in's and the proxy's own.

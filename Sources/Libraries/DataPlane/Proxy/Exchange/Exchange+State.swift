@@ -2,7 +2,6 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
 import Traffic
 
 // The state of an exchange for one request, by subject. Each value begins anew with every request, as a whole.

@@ -2,7 +2,6 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
 import Traffic
 
 /// One request from its head to its log line. A client's connection or stream owns one and uses it for request after request.

@@ -1,7 +1,6 @@
 import HTTPCodec
 import Networking
 import Primitives
-import SnapshotModel
 import Telemetry
 import Traffic
 

@@ -1,4 +1,3 @@
-import Primitives
 import Telemetry
 
 /// Values that the filters of one workload leave for each other on a stream.

@@ -1,5 +1,4 @@
 import HTTP2
-import HTTPCodec
 import Networking
 import Primitives
 

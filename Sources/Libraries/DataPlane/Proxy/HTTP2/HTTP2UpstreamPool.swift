@@ -1,7 +1,4 @@
-import Networking
 import Primitives
-import SnapshotModel
-import Traffic
 
 /// The HTTP/2 connections of one worker. Few of them: another is made only when the peer allows no more
 /// streams on those there are, or when all of them carry bulk streams to another node.

@@ -1,7 +1,6 @@
 import Glibc
 import Networking
 import Primitives
-import SnapshotModel
 import Telemetry
 
 // The values of operators for a client's connection: the same for HTTP and for opaque connections.

@@ -1,6 +1,5 @@
 import HTTPCodec
 import Networking
-import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic

@@ -1,5 +1,4 @@
 import Primitives
-import Traffic
 
 /// The peer of a mesh connection, from its verified certificate.
 final class MeshPeer {

@@ -1,4 +1,3 @@
-import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel

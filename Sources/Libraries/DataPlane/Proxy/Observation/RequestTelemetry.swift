@@ -1,4 +1,3 @@
-import HTTPCodec
 import Primitives
 import SnapshotModel
 import Telemetry

@@ -1,5 +1,4 @@
 import Networking
-import Primitives
 import Synchronization
 import Traffic
 

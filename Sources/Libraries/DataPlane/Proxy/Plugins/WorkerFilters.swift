@@ -1,7 +1,6 @@
 import Networking
 import SnapshotModel
 import Telemetry
-import Traffic
 import WebAssembly
 
 /// The modules that are compiled, or have failed. Those that are missing are still being loaded.

@@ -1,7 +1,6 @@
 import Networking
 import Primitives
 import SnapshotModel
-import Traffic
 
 /// The TLS material of the data plane: one pair of contexts for each local workload, by `WorkloadFacts.key`.
 public struct ProxyIdentities: Sendable {

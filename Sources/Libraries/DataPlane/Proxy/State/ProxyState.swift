@@ -1,10 +1,7 @@
-import HTTPCodec
 import JOSE
 import Networking
 import Primitives
 import SnapshotModel
-import Synchronization
-import Traffic
 
 /// Everything the data plane shall be: workers compare it with what they are and change the difference.
 public struct ProxyState: Sendable {

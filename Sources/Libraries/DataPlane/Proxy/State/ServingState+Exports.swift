@@ -1,5 +1,4 @@
 import SnapshotModel
-import Telemetry
 
 extension ServingState {
   /// Whether the workload is still there, and its receiver still to be told.

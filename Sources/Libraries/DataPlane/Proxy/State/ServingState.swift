@@ -1,5 +1,4 @@
 import HTTPCodec
-import JOSE
 import Networking
 import Primitives
 import SnapshotModel

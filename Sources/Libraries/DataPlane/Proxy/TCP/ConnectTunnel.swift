@@ -2,7 +2,6 @@ import Glibc
 import HTTPCodec
 import Networking
 import Primitives
-import SnapshotModel
 import Traffic
 
 /// CONNECT host:port (RFC 9110 9.3.6), after which no HTTP follows. On a workload's outbound port it opens a connection by the mesh's

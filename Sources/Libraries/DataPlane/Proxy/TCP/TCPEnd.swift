@@ -2,7 +2,6 @@ import CLinux
 import Glibc
 import HTTPCodec
 import Networking
-import Primitives
 import Traffic
 
 /// One side of a forwarded connection: a socket with or without TLS, or a stream of a multiplexed connection.

@@ -1,5 +1,4 @@
 import Primitives
-import SnapshotModel
 import Telemetry
 import Traffic
 

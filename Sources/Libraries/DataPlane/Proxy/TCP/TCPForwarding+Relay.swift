@@ -2,7 +2,6 @@ import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Traffic
 
 /// From the moment both ends are there.
 extension TCPForwarding {

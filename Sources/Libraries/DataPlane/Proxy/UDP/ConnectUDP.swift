@@ -1,5 +1,4 @@
 import HTTPCodec
-import Networking
 import Primitives
 import SnapshotModel
 import Traffic

@@ -1,5 +1,4 @@
 import Glibc
-import HTTPCodec
 import Networking
 import Traffic
 

@@ -1,6 +1,5 @@
 import Glibc
 import Networking
-import Primitives
 import Traffic
 
 /// A connected socket to an application of this node, or to a server outside the mesh, as one end of a relay.

@@ -1,5 +1,3 @@
-import Networking
-import Primitives
 import SnapshotModel
 import Traffic
 

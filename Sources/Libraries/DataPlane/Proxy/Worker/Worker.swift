@@ -1,5 +1,4 @@
 import Glibc
-import HTTP2
 import HTTPCodec
 import Networking
 import Primitives

@@ -1,5 +1,3 @@
-import SnapshotModel
-
 /// What authorization policies refuse a call by.
 public struct AccessDenial: Sendable, Hashable {
   /// Of the policies that decided.

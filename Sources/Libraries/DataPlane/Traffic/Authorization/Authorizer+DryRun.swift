@@ -1,4 +1,3 @@
-import HTTPCodec
 import SnapshotModel
 
 extension Authorizer {

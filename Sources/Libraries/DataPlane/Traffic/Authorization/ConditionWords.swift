@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 // What rules ask of calls, in words that follow "if".

@@ -1,6 +1,3 @@
-import HTTPCodec
-import SnapshotModel
-
 /// How the dry-run policies of a workload would have decided on a call.
 public struct DryRunResult: Sendable, Hashable {
   /// All policies of one action together, as Envoy's shadow rules decide.

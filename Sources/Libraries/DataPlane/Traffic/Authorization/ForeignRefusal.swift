@@ -1,5 +1,3 @@
-import Primitives
-
 /// Why a caller of another trust domain is refused before any policy is asked.
 public enum ForeignRefusal: String, Sendable {
   case notExported = "service_not_exported"

@@ -1,5 +1,4 @@
 import HTTPCodec
-import Primitives
 import SnapshotModel
 import Telemetry
 

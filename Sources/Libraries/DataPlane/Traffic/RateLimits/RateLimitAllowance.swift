@@ -1,5 +1,4 @@
 import Primitives
-import SnapshotModel
 import Synchronization
 
 /// What this node has borrowed of one budget. All workers take from it without a lock.

@@ -1,6 +1,5 @@
 import HTTP2
 import Networking
-import Primitives
 import Sites
 
 /// The one port that other sites dial.

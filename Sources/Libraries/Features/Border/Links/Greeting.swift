@@ -1,5 +1,4 @@
 import Networking
-import Primitives
 import Sites
 
 /// A connection between borders until its first frame has come. No HTTP/2 is read before the peer has proved itself.

@@ -1,5 +1,3 @@
-import Primitives
-
 /// The map of the mesh: services, who calls whom, and what flows there.
 public struct MeshGraph: Sendable {
   public struct Service: Sendable {

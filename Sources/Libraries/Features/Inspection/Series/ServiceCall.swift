@@ -1,5 +1,3 @@
-import Primitives
-
 /// A caller or callee: a vertex of the service graph. Parties are told apart by namespace and name, as people do.
 public struct CallParty: Hashable, Sendable, Codable, Comparable {
   public enum Kind: UInt8, Sendable, Codable {

@@ -3,7 +3,6 @@ import MeshActors
 import MeshObjects
 import Networking
 import Primitives
-import SnapshotModel
 import Transport
 
 /// Applies, deletes and rolls back objects, and waits until the nodes serve the result.

@@ -1,7 +1,6 @@
 import Cluster
 import Consensus
 import HTTPCodec
-import Membership
 import MeshActors
 import MeshObjects
 import Networking

@@ -1,6 +1,5 @@
 import Consensus
 import MeshObjects
-import SnapshotModel
 
 /// Selects objects by kind, name and namespace.
 struct ObjectFilter {

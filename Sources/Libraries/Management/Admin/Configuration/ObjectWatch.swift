@@ -3,7 +3,6 @@ import Consensus
 import HTTPServer
 import MeshObjects
 import Primitives
-import SnapshotModel
 
 /// Streams objects as they are added, changed and deleted.
 struct ObjectWatch {

@@ -1,6 +1,5 @@
 import Cluster
 import Networking
-import Primitives
 import Synchronization
 
 /// The sessions and the address of one node's dashboard.

@@ -1,7 +1,6 @@
 import Cluster
 import FoundationEssentials
 import Glibc
-import Primitives
 
 /// A session of the dashboard as it waits on the disk for the node's next process. It holds hashes, which open nothing.
 struct StoredSession: Codable {

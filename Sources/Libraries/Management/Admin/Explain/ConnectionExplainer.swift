@@ -1,4 +1,3 @@
-import HTTPCodec
 import Membership
 import MeshActors
 import Networking

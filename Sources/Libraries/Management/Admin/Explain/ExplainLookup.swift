@@ -1,9 +1,7 @@
 import Cluster
 import MeshActors
 import Networking
-import Primitives
 import Proxy
-import SnapshotModel
 import Traffic
 
 /// Finds the addresses of the host that `explain` is asked about.

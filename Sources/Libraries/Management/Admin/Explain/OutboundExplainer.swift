@@ -1,4 +1,3 @@
-import HTTPCodec
 import MeshActors
 import Networking
 import Primitives

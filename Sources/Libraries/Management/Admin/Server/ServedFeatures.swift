@@ -1,7 +1,6 @@
 import Cluster
 import MeshActors
 import MeshCompiler
-import MeshObjects
 import SnapshotModel
 
 /// The state that each feature keeps beside the served snapshot. Reading it never waits for the compiler.

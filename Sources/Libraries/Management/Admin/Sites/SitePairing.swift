@@ -1,7 +1,6 @@
 import Cluster
 import Consensus
 import MeshActors
-import MeshObjects
 import Networking
 import Primitives
 import Sites

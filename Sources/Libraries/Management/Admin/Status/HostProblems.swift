@@ -1,5 +1,4 @@
 import Cluster
-import Consensus
 import Controllers
 import Inspection
 import Membership

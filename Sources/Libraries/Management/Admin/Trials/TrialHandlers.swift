@@ -1,11 +1,9 @@
 import Cluster
-import Consensus
 import Controllers
 import MeshActors
 import MeshObjects
 import Primitives
 import Telemetry
-import Transport
 import Trials
 
 /// Begins, lists and aborts trials of the configuration.

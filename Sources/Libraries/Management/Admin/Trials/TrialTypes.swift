@@ -1,5 +1,4 @@
 import Consensus
-import MeshObjects
 import Trials
 
 /// `mesh-node apply --trial`.

@@ -1,6 +1,5 @@
 import ACME
 import Cluster
-import Consensus
 import MeshActors
 import MeshObjects
 

@@ -2,7 +2,6 @@ import ACME
 import Cluster
 import HTTPClient
 import HTTPCodec
-import MeshActors
 import MeshObjects
 import Networking
 import Primitives

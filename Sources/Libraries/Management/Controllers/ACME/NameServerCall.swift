@@ -1,7 +1,5 @@
 import ACME
-import MeshActors
 import Networking
-import Primitives
 
 /// One message to a name server and its answer, by TCP: nothing is cut short or lost.
 final class NameServerCall: EventHandler {

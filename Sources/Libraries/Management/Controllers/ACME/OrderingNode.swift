@@ -7,7 +7,6 @@ import MeshActors
 import MeshObjects
 import Networking
 import Primitives
-import SnapshotModel
 import Transport
 
 /// The parts of a node that ordering certificates works with.

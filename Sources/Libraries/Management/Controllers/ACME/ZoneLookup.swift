@@ -1,7 +1,6 @@
 import ACME
 import Cluster
 import HTTPClient
-import MeshActors
 import MeshObjects
 import Networking
 import Primitives

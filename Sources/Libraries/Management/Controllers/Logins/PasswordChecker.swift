@@ -1,5 +1,4 @@
 import Dispatch
-import MeshActors
 import Networking
 import Primitives
 import Proxy

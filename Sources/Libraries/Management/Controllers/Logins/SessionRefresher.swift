@@ -1,5 +1,4 @@
 import Cluster
-import MeshActors
 import Networking
 import Primitives
 import SnapshotModel

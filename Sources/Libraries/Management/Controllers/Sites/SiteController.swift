@@ -1,9 +1,7 @@
 import Border
 import Cluster
-import Consensus
 import Membership
 import MeshActors
-import Networking
 import Primitives
 import Problems
 import Sites

@@ -1,6 +1,5 @@
 import Border
 import Cluster
-import Consensus
 import MeshActors
 import Primitives
 import Sites

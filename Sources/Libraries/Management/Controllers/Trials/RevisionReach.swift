@@ -4,7 +4,6 @@ import Inspection
 import Membership
 import MeshActors
 import MeshObjects
-import Primitives
 import Telemetry
 import Trials
 

@@ -1,5 +1,4 @@
 import Membership
-import MeshActors
 import MeshObjects
 import Primitives
 import SnapshotModel

@@ -1,5 +1,4 @@
 import MeshActors
-import Primitives
 import SnapshotModel
 
 extension EnvoyListeners {

@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 /// The resources of a workload whose sidecar, or gateway, is an Envoy.

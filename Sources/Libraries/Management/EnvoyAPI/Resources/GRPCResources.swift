@@ -1,5 +1,4 @@
 import Networking
-import Primitives
 import SnapshotModel
 
 /// The resources of a workload that uses gRPC without a proxy. gRPC asks for each by name.

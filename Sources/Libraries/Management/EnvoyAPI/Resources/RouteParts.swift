@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 // The parts of routes that Envoy and gRPC have in common.

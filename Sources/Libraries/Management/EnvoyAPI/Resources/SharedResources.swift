@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 /// A cluster of the snapshot in one of the forms that clients need.

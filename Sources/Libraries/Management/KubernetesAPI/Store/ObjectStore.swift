@@ -2,7 +2,6 @@ import Cluster
 import Consensus
 import MeshActors
 import Primitives
-import SnapshotModel
 
 /// Serves reads and watches from caches that are built on first use. It follows the cluster only while there are watchers.
 actor ObjectStore {

@@ -1,4 +1,3 @@
-import Cluster
 import Consensus
 import Primitives
 

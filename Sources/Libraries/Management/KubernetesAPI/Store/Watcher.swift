@@ -1,4 +1,3 @@
-import Consensus
 import Primitives
 
 /// One watch: turns changes into the events of its selector, and writes them.

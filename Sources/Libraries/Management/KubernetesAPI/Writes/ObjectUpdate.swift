@@ -1,5 +1,3 @@
-import Consensus
-import MeshObjects
 import Primitives
 
 /// Computes the object that a create, an update or a patch leads to. Nothing is written here.

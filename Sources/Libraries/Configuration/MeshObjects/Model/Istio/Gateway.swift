@@ -1,5 +1,3 @@
-import SnapshotModel
-
 /// Ports that gateway workloads open (`networking.istio.io` Gateway).
 public struct Gateway: Hashable, Sendable {
   /// Labels of gateway workloads, in the namespaces that `GatewayScope` admits.

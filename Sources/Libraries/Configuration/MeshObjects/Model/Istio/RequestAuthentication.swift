@@ -1,5 +1,3 @@
-import Primitives
-
 /// Which tokens a workload accepts (`security.istio.io` RequestAuthentication).
 public struct RequestAuthentication: Hashable, Sendable {
   public var target: PolicyTarget

@@ -1,5 +1,3 @@
-import SnapshotModel
-
 /// Routing rules for hosts (`networking.istio.io` VirtualService).
 public struct VirtualService: Hashable, Sendable {
   /// Empty: a delegate.

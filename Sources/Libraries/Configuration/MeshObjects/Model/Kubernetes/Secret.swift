@@ -1,5 +1,3 @@
-import Primitives
-
 /// Certificates and keys for TLS (Kubernetes `Secret` and `ConfigMap`).
 ///
 /// The values exist in memory only: what is stored is sealed, and what is printed says that something is there.

@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 
 /// The Secrets that the configuration has a workload use. Worker nodes get these, and no others.

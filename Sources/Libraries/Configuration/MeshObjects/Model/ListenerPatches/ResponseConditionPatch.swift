@@ -1,6 +1,5 @@
 import Primitives
 import SnapshotModel
-import Telemetry
 
 extension ResponseCondition {
   /// Reads Envoy's `AccessLogFilter`; nil for one that is not translated, which is reported.

@@ -1,6 +1,5 @@
 import Primitives
 import SnapshotModel
-import Telemetry
 
 extension MeshConfiguration: FieldDecodable {
   init(_ fields: inout Fields) {

@@ -1,5 +1,3 @@
-import Primitives
-
 /// Reads Envoy's messages as protobuf's JSON mapping allows them to be written.
 extension Fields {
   /// The spelling that is written of a field that has two in JSON: that of Protobuf, or camel case.

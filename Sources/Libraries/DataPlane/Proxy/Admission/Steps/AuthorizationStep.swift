@@ -1,4 +1,3 @@
-import SnapshotModel
 import Traffic
 
 /// Evaluates DENY and ALLOW policies, and for an allowed call AUDIT and dry-run policies.

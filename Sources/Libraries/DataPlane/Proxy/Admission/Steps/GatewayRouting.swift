@@ -1,4 +1,3 @@
-import SnapshotModel
 import Traffic
 
 /// The rules for routing a request whose admission has begun. Gateways that share a port have policies and filters of their own, and the

@@ -1,6 +1,4 @@
 import Networking
-import Primitives
-import SnapshotModel
 import Telemetry
 import Traffic
 

@@ -1,7 +1,6 @@
 import Glibc
 import HTTPCodec
 import Networking
-import Primitives
 import Traffic
 
 /// A captured client whose SYN waits in the kernel while its server is called, so that its `connect` ends as the node's does. Once

@@ -1,6 +1,3 @@
-import HTTPCodec
-import Networking
-import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic

@@ -1,9 +1,7 @@
-import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Traffic
 
 /// One worker's telemetry for one receiver in the name of one workload: gathered for some seconds, then sent as one message.
 final class Export: TimerHandler {

@@ -1,9 +1,7 @@
-import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Traffic
 
 /// Spans and log records on their way from one worker to the services that are told of them.
 ///

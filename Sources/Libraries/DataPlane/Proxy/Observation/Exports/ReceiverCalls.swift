@@ -1,9 +1,7 @@
 import HTTPCodec
-import Primitives
 import Protobuf
 import SnapshotModel
 import Telemetry
-import Traffic
 
 // Requests to receivers of telemetry. None of them is traced: spans about spans would never end.
 extension ServiceCall.Request {

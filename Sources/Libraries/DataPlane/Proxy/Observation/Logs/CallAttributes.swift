@@ -1,4 +1,3 @@
-import Networking
 import Primitives
 import SnapshotModel
 import Telemetry

@@ -1,4 +1,3 @@
-import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic

@@ -1,5 +1,4 @@
 import Primitives
-import Telemetry
 import Traffic
 
 /// One request in a script: the host's side of `LuaPrelude`.

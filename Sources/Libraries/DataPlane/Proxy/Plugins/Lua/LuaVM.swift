@@ -1,9 +1,7 @@
 import JOSE
-import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
-import Traffic
 
 /// One script in one interpreter. Each direction of a stream is a coroutine there. Only jobs of `queue` call it.
 final class LuaVM: FilterVM {

@@ -1,7 +1,6 @@
 import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
 
 /// The TLS by which a request has reached a script's workload. A certificate that has failed verification counts as none.
 struct ScriptTLS {

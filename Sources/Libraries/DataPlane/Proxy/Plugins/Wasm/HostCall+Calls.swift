@@ -1,5 +1,4 @@
 import Primitives
-import Protobuf
 
 // Calls to services of the mesh. Their callbacks run in the root context.
 extension HostCall {

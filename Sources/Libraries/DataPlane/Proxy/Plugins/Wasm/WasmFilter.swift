@@ -1,5 +1,3 @@
-import Traffic
-
 /// The context of one request or connection in a plug-in.
 final class WasmFilter: StreamFilter {
   private let machine: WasmVM

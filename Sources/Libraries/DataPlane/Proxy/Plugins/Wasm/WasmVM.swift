@@ -1,7 +1,6 @@
 import Networking
 import SnapshotModel
 import Telemetry
-import Traffic
 import WebAssembly
 
 /// One instance of a proxy-wasm module: its root context, and a context for each stream. Only jobs of `queue` call it.

@@ -1,6 +1,5 @@
 import HTTPCodec
 import Networking
-import Primitives
 import Protobuf
 import SnapshotModel
 import Traffic
