@@ -10,7 +10,8 @@ public final class ActorNode: Sendable {
   public let address: String
   package let network: LinkNetwork
   private let mistakes: PeerMistakes
-  private let isStopped = Atomic(false)
+  /// The node keeps itself alive until it is stopped, because its thread goes on using the links.
+  private let running: Mutex<ActorNode?> = Mutex(nil)
 
   /// Starts a node, which runs until `stop`.
   ///
@@ -32,6 +33,7 @@ public final class ActorNode: Sendable {
     network.setPeers(addresses)
     ProcessSettings.ignoreBrokenPipe()
     try network.loop.start()
+    running.withLock { $0 = self }
   }
 
   /// Peers believe the secret alone, and the keys end with the process. So the certificates are valid whatever a clock shows.
@@ -57,7 +59,7 @@ public final class ActorNode: Sendable {
         return actor
       } catch let error as MeshError where error.retryable || error.code == .unknownActor {
         if let mistake = mistakes[actor.id.node] { throw mistake }
-        guard !isStopped.load(ordering: .relaxed), .now + LinkLimits.redial.initial * 5 < deadline else { throw error }
+        guard running.withLock({ $0 != nil }), .now + LinkLimits.redial.initial * 5 < deadline else { throw error }
         try await Task.sleep(for: LinkLimits.redial.initial)
       }
     }
@@ -65,7 +67,7 @@ public final class ActorNode: Sendable {
 
   /// Fails the open calls, ends the links and frees the port.
   public func stop() async {
-    guard !isStopped.exchange(true, ordering: .relaxed) else { return }
+    guard running.withLock({ $0.take() }) != nil else { return }
     system.shutDown()
     await network.close(reason: "it was stopped")
     network.loop.stop()

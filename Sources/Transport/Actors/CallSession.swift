@@ -144,13 +144,16 @@ final class CallSession: Sendable {
   /// Sends the one reply of a call.
   func finish(_ call: UInt64, body: [UInt8]) {
     state.withLock { $0.running[call] = nil }
+    let error: MeshError
     switch carrier.send(Frame(kind: .reply, lane: .calls, id: call, body: body), on: peer.link) {
     case .queued, .closed, .unknownNode: return
     case .tooLong:
-      let error = MeshError(.tooLarge, "the result has \(body.count) bytes; a reply has at most \(CallLimits.bodyBytesMax)")
-      if carrier.send(Frame(kind: .reply, lane: .calls, id: call, body: error.replyBody), on: peer.link) == .queued { return }
-    case .queueFull: break
+      error = MeshError(.tooLarge, "the result has \(body.count) bytes; a reply has at most \(CallLimits.bodyBytesMax)")
+    case .queueFull:
+      error = MeshError(
+        .overloaded, "the call has run, but too many results are waiting to be sent to \(peer.node)", retryable: false)
     }
+    if carrier.send(Frame(kind: .reply, lane: .calls, id: call, body: error.replyBody), on: peer.link) == .queued { return }
     counters.lostReplies.add(1, ordering: .relaxed)
   }
 

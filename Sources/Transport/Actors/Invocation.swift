@@ -11,7 +11,7 @@ public struct MeshInvocationEncoder: DistributedTargetInvocationEncoder {
   init(trace: CallTrace?) { writer = ValueWriter(prefix: CallHead.placeholder(trace: trace)) }
 
   public mutating func recordGenericSubstitution<T>(_ type: T.Type) throws {
-    throw MeshError(.invalid, "a generic function cannot be called remotely: no type is looked up by a name from the wire")
+    throw MeshError(.invalid, "a generic function cannot be called remotely, nor can one in an extension of a protocol")
   }
 
   public mutating func recordArgument<Value: Codable>(_ argument: RemoteCallArgument<Value>) throws {
@@ -42,10 +42,11 @@ public struct MeshInvocationDecoder: DistributedTargetInvocationDecoder {
   /// Where the next argument stands on the tape.
   private var index = 0
 
-  init(body: [UInt8], head: CallHead) throws {
+  init(body: [UInt8], head: CallHead, system: SocketActorSystem? = nil) throws {
     count = head.arguments
     do {
       tape = try ValueTape(body, from: head.end, count: head.arguments)
+      tape.system = system
     } catch {
       throw MeshError(.badArguments, "the arguments cannot be read: \(error)")
     }

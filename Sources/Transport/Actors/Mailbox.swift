@@ -8,6 +8,7 @@ final class InboundCall: Sendable {
   let order: MeshTarget.Order
   /// The size of the call's arguments, while it waits.
   let bytes: Int
+  let isAnswered: Atomic<Bool> = Atomic(false)
   private let work: @Sendable (InboundCall) async -> Void
   private let state = Mutex(State())
 

@@ -54,7 +54,7 @@ final class Recipient: Sendable {
   func execute(_ target: MeshTarget, body: [UInt8], head: CallHead) async -> [UInt8] {
     do {
       guard let actor else { throw MeshError(.unknownActor, "the actor has ended") }
-      var decoder = try MeshInvocationDecoder(body: body, head: head)
+      var decoder = try MeshInvocationDecoder(body: body, head: head, system: actor.actorSystem)
       return try await target.run(actor, &decoder)
     } catch {
       return MeshError(wrapping: error).replyBody

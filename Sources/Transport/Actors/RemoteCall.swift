@@ -1,4 +1,5 @@
 import Primitives
+import Synchronization
 
 /// The trace a call belongs to (W3C Trace Context: trace-id of 16 bytes, parent-id of 8).
 public struct CallTrace: Hashable, Sendable {
@@ -39,12 +40,13 @@ public struct TracedCall: Sendable {
 
 /// The context of a remote call, as task-local values on both sides.
 public enum RemoteCall {
-  @TaskLocal static var inbound: InboundCall?
+  @TaskLocal static var inbound: Context?
   @TaskLocal static var timeout: Duration?
   /// The trace that calls of this task belong to. At the callee it is the caller's.
   @TaskLocal public static var trace: CallTrace?
 
-  struct InboundCall: Sendable {
+  struct Context: Sendable {
+    var call: InboundCall
     var peer: LinkPeer
     var deadline: ContinuousClock.Instant
   }
@@ -69,7 +71,8 @@ public enum RemoteCall {
   static func outboundDeadline(now: ContinuousClock.Instant) -> ContinuousClock.Instant {
     let asked = max(.zero, min(timeout ?? CallLimits.timeoutDefault, CallLimits.timeoutMax))
     let own = now.advanced(by: asked)
-    guard let inbound else { return own }
+    // A task that the function has started inherits the context, and may outlive the call.
+    guard let inbound, !inbound.call.isAnswered.load(ordering: .relaxed) else { return own }
     return min(own, inbound.deadline)
   }
 }

@@ -172,6 +172,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     do {
       guard body.first == ReplyStatus.value.rawValue else { throw ValueError.mismatch(expected: "a result") }
       tape = try ValueTape(body, from: 1, count: 1)
+      tape.system = self
       return try tape.decodeChecked(Success.self, at: 0)
     } catch {
       throw MeshError(.badArguments, "the result of \(actor.id) is not a \(Success.self): \(ValueError.text(error))")
@@ -342,7 +343,8 @@ public final class SocketActorSystem: DistributedActorSystem {
     guard ContinuousClock.now < deadline else {
       return MeshError(.timeout, "the deadline passed while the call waited; it did not run").replyBody
     }
-    let inbound = RemoteCall.InboundCall(peer: peer, deadline: deadline)
+    let inbound = RemoteCall.Context(call: call, peer: peer, deadline: deadline)
+    defer { call.isAnswered.store(true, ordering: .relaxed) }
     return await RemoteCall.$inbound.withValue(inbound) {
       guard let trace = head.trace else { return await recipient.execute(target, body: body, head: head) }
       return await RemoteCall.$trace.withValue(trace) { await recipient.execute(target, body: body, head: head) }

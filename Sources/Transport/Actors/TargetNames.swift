@@ -12,7 +12,8 @@ final class TargetNames: Sendable {
     guard let actor = actor as? any MeshActor.Type else {
       throw MeshError(.unknownActor, "\(actor) cannot be called from another node; make it a MeshActor")
     }
-    let function = String(call.description.split(separator: ".").last ?? "")
+    // The compiler turns the spaces of a name in backticks into no-break spaces.
+    let function = String(call.description.split(separator: ".").last ?? "").replacing("\u{A0}", with: " ")
     let listed = actor.targets.filter { $0.function == function }
     guard let target = listed.first else {
       let remedy = "add MeshTarget(\"\(function)\") { … } to its targets, which are \(actor.targets.map(\.function))"

@@ -1,3 +1,5 @@
+import Distributed
+
 extension ValueTape {
   /// Decodes the value at a node.
   func decode<T: Decodable>(_ type: T.Type, at index: Int) throws -> T {
@@ -44,7 +46,7 @@ private struct TapeDecoder: Decoder, SingleValueDecodingContainer {
   let index: Int
 
   var codingPath: [any CodingKey] { [] }
-  var userInfo: [CodingUserInfoKey: Any] { [:] }
+  var userInfo: [CodingUserInfoKey: Any] { tape.system.map { [.actorSystemKey: $0] } ?? [:] }
 
   func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
     // A value without fields was written as null.
@@ -147,27 +149,26 @@ private struct UnkeyedReader: UnkeyedDecodingContainer {
   var count: Int? { Int(tape.nodes[index].count) }
   var isAtEnd: Bool { at >= Int(tape.nodes[index].end) }
 
-  private mutating func take() throws -> Int {
+  /// Moves on only if the element was read, so that a caller can try another type.
+  private mutating func take<Value>(_ read: (TapeDecoder) throws -> Value) throws -> Value {
     guard !isAtEnd else { throw ValueError.endOfArray }
-    defer {
-      at = Int(tape.nodes[at].end)
-      currentIndex += 1
-    }
-    return at
+    let value = try read(TapeDecoder(tape: tape, index: at))
+    at = Int(tape.nodes[at].end)
+    currentIndex += 1
+    return value
   }
 
   mutating func decodeNil() throws -> Bool {
     guard !isAtEnd else { throw ValueError.endOfArray }
     guard tape.nodes[at].kind == .null else { return false }
-    _ = try take()
-    return true
+    return try take { $0.decodeNil() }
   }
-  mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try tape.decode(type, at: take()) }
+  mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try take { try $0.decode(type) } }
   mutating func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) throws -> KeyedDecodingContainer<Nested> {
-    try TapeDecoder(tape: tape, index: take()).container(keyedBy: type)
+    try take { try $0.container(keyedBy: type) }
   }
   mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer {
-    try TapeDecoder(tape: tape, index: take()).unkeyedContainer()
+    try take { try $0.unkeyedContainer() }
   }
   mutating func superDecoder() throws -> any Decoder { throw ValueError.unsupported("a superclass") }
 }

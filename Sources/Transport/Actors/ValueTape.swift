@@ -4,6 +4,9 @@ import Primitives
 ///
 /// Every bound (nesting, count, lengths, UTF-8) is enforced here, so the decoder on top only walks.
 final class ValueTape {
+  /// Resolves the actors among the values.
+  var system: SocketActorSystem?
+
   enum Kind: UInt8 { case null, bool, unsigned, negative, float, double, string, bytes, array, map }
 
   struct Node {
