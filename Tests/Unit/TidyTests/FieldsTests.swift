@@ -26,7 +26,7 @@ import Testing
     for name in files {
       let path = "Sources/Libraries/Configuration/MeshObjects/\(name)"
       let file = try #require(SourceTree.files.first { $0.path == path }, "\(path) is gone")
-      let text = file.lines.joined(separator: "\n")
+      let text = file.lines.joined(separator: "\n").replacing("fields.note(", with: "notEnforced(")
       for call in text.split(separator: "notEnforced(", omittingEmptySubsequences: false).dropFirst() {
         let argument = call.prefix { $0 != "," }
         let quoted = argument.split(separator: "\"")

@@ -17,7 +17,7 @@ import Testing
 
   @Test func `commands and options are those of the program`() throws {
     let page = try Self.page("commands.md")
-    let commands = Self.captures(#/= Command\(\s*"([a-z-]+)"/#, in: "Sources/mesh-node/")
+    let commands = Self.captures(#/(?:= Command|Command = \.init)\(\s*"([a-z-]+)"/#, in: "Sources/mesh-node/")
     #expect(commands.count > 20)
     for name in commands.sorted() where !page.contains("`\(name)") {
       Issue.record("docs/reference/commands.md does not name the command '\(name)'")

@@ -23,7 +23,6 @@ import Testing
 
   /// Name → why it stays.
   static let exceptions: [String: String] = [
-    "ActorNode": "for users of the library Transport",
     "watchTermination": "for users of the library Transport",
     "unwatchTermination": "for users of the library Transport",
   ]

@@ -24,7 +24,7 @@ import Testing
   distributed actor Desk: MeshActor {
     static let name = "desk"
     static let targets = [
-      MeshTarget("echo words(_:)") { (desk: Desk, words: Words) in try await desk.`echo words`(words) },
+      MeshTarget("`echo words`(_:)") { (desk: Desk, words: Words) in try await desk.`echo words`(words) },
       MeshTarget("echo(_:)") { (desk: Desk, other: Desk) in try await desk.echo(other) },
       MeshTarget("subscribe()") { (desk: Desk) in try await desk.subscribe() },
       MeshTarget("blob()") { (desk: Desk) in try await desk.blob() },
