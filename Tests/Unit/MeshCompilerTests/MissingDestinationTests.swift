@@ -187,6 +187,35 @@ import Testing
     }
   }
 
+  private static func route(to host: String, port: Int) -> String {
+    DrawnRoutes.object(
+      "VirtualService", "site", "a",
+      "hosts: [site.example], http: [{route: [{destination: {host: \(host), port: {number: \(port)}}}]}]")
+  }
+
+  private func deleted(_ gone: String, from state: String) throws -> [Finding] {
+    var index = ConfigurationIndex(stored(state), domain: "cluster.local")
+    return Plan(deleting: stored(gone).map(\.key), from: &index, settings: try settings()).findings
+  }
+
+  @Test func `a port that only some callers lack names them, and is news when all lack it`() throws {
+    let entries = ["b": 81, "c": 80].sorted(by: <).map {
+      DrawnRoutes.object(
+        "ServiceEntry", "api", $0, "hosts: [api.example], ports: [{number: \($1), name: http, protocol: HTTP}]")
+    }
+    let text = entries.joined() + Self.route(to: "api.example", port: 81)
+    #expect(try applied(text).map(\.hint).contains("callers in the namespace c use its definition in c; add the port there"))
+    #expect(
+      try Self.places(deleted(entries[0], from: text)) == ["VirtualService a/site spec.http[0].route[0].destination.port"])
+  }
+
+  @Test func `deleting the target of an alias warns of the routes to that alias`() throws {
+    let target = DrawnRoutes.object("Service", "web", "c", "ports: [{port: 80}]")
+    let alias = DrawnRoutes.object("Service", "alias", "a", "type: ExternalName, externalName: web.c.svc.cluster.local")
+    let findings = try deleted(target, from: target + alias + Self.route(to: "alias", port: 80))
+    #expect(findings.map(\.object) == ["VirtualService a/site"])
+  }
+
   /// A route of which each part lies in a namespace of its own.
   private static let scattered =
     behindGateway(default: "[]").objects

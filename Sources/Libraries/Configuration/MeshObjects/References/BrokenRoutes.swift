@@ -5,6 +5,8 @@ struct BrokenRoutes {
   private struct Place: Hashable {
     let key: ObjectKey
     let path: FieldPath
+    /// A problem of some callers is news again when it reaches all of them.
+    let isEvident: Bool
   }
 
   private static let routeKinds: Set<ObjectKind> = [
@@ -43,7 +45,10 @@ struct BrokenRoutes {
     concerned.subtract(changes.map(\.key))
     self.settings = settings
     routes = Array(concerned.filter { Self.routeKinds.contains($0.kind) }.sorted().prefix(ConfigLimits.analyzedMax))
-    known = Set(Self.problems(of: routes, in: state, settings).map { Place(key: $0.key, path: $0.problem.path) })
+    known = Set(
+      Self.problems(of: routes, in: state, settings).flatMap { key, problem in
+        [false, problem.isEvident].map { Place(key: key, path: problem.path, isEvident: $0) }
+      })
   }
 
   /// The objects that need these objects, directly or through an alias.
@@ -78,7 +83,9 @@ struct BrokenRoutes {
   }
 
   func findings(after next: ConfigurationIndex) -> [Finding] {
-    Self.problems(of: routes, in: next, settings).filter { !known.contains(Place(key: $0.key, path: $0.problem.path)) }.map {
+    Self.problems(of: routes, in: next, settings).filter {
+      !known.contains(Place(key: $0.key, path: $0.problem.path, isEvident: $0.problem.isEvident))
+    }.map {
       Finding(
         severity: .warning, code: $0.problem.code.rawValue, object: $0.key.description, path: $0.problem.path,
         reason: $0.problem.reason, hint: $0.problem.hint)

@@ -125,7 +125,14 @@ final class ReferenceResolver {
       ofHost =
         ofHost ?? service.aliasTarget.flatMap { directory.undiscovered(host: $0, toldTo: namespace, at: destination.hostPath) }
       ofHost = ofHost ?? problem(ofSidecarFor: service, destination, in: namespace, for: client)
-      ofPort = ofPort ?? problem(ofPortAt: service, destination, in: namespace)
+      if ofPort == nil {
+        ofPort = problem(ofPortAt: service, destination, in: namespace)
+        let fitsAnother = ofPort != nil && candidates.contains { problem(ofPortAt: $0, destination, in: namespace) == nil }
+        if fitsAnother, last == host, !teams.contains(namespace) {
+          ofPort?.hint =
+            "callers in \(place(of: client, toldTo: namespace)) use its definition in \(service.namespace); add the port there"
+        }
+      }
       // The Gateway API looks for the port at the name that is written, too.
       if case .backend = destination.form, last != host, let alias = named {
         ofPort = ofPort ?? problem(ofPortAt: alias, destination, in: namespace)

@@ -94,8 +94,7 @@ public struct Plan: Sendable {
     let concerned = changes.reduce(into: Set<ObjectKey>()) { $0.formUnion(state.concerned(by: $1.object)) }
     let rest = concerned.subtracting(gone).sorted()
     let before = Set(ReferenceRules.problems(of: rest, in: state, settings))
-    let broken = BrokenRoutes(
-      changes.filter { $0.key.kind == .namespace || $0.key == MeshConfiguration.key }, before: state, settings)
+    let broken = BrokenRoutes(changes, before: state, settings)
     var gaps: [GuardGap] = []
     findings += state.trying([], without: gone.sorted()) { next -> [Finding] in
       gaps = GuardCoverage.gaps(ofGuardsBeside: keys, in: next, settings)
