@@ -90,11 +90,13 @@ public struct JWKSCache: Sendable {
 
   /// Fetches the keys by which the served workloads and gateways verify tokens.
   public func follow(_ snapshots: SnapshotPublisher) async {
-    var followed: UInt64 = 0
+    var followed: UInt64?
     // Callers overtake each other, and one with an older revision must not have the last word.
     while let serving = await snapshots.serving, serving.snapshot.revision != followed {
+      // Stored key sets stay until there is a configuration, or a trial of the first one.
+      guard serving.snapshot.revision > 0 || serving.trial != nil else { return }
       followed = serving.snapshot.revision
-      await want(serving.tokenRules, servers: servers?.all ?? [:], revision: followed)
+      await want(serving.tokenRules, servers: servers?.all ?? [:], revision: serving.snapshot.revision)
     }
   }
 
