@@ -35,7 +35,7 @@ extension ClusterView {
       return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. Nothing was changed.")
     }
     let words = missingVoters.map { name in
-      "\(name) is \(refusal(of: name) == nil ? member(name).map(shownState) ?? "not seen yet" : "refused")"
+      "\(name) is \(refusal(of: name).map { "refused (\($0.reason))" } ?? member(name).map(shownState) ?? "not seen yet")"
     }.joined(separator: ", ")
     guard hasBegun else {
       return MeshError(
@@ -76,7 +76,7 @@ extension ClusterView {
     let silent = raft.configuration.voters.filter { outage.reports[$0] == nil }.map(\.string).joined(separator: ", ")
     return (
       "\(raft.local) reaches no leader, and gets no answer from \(silent), so nothing could be changed there for \(seconds) s",
-      testTheWay
+      raft.configuration.voters.lazy.compactMap(refusal(of:)).first?.reason ?? testTheWay
     )
   }
 }

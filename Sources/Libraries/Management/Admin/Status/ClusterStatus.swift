@@ -55,8 +55,8 @@ struct ClusterStatus {
 
   private func version(of node: NodeName, _ view: ClusterView) -> String? {
     guard case .node(let row)? = view.registry.row(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
-    // Of the versions that are not refused, only 0.3.0 does not name itself. The default goes in 0.5.0.
-    return row.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0" : nil)
+    // Versions name themselves from 0.4.0 on. The default goes in 0.5.0.
+    return row.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0 or earlier" : nil)
   }
 
   /// The nodes of the cluster file and of the Raft log that are not among the members.
