@@ -32,6 +32,8 @@ struct VersionGate {
   }
 
   mutating func receive(_ frame: Frame, on link: LinkID) -> Step {
+    // The roll call came with 0.4.0. `recover-quorum` begins with it, and has neither a generation nor actors to ask.
+    if frame.kind == .rollCall { states[link] = .supported }
     guard [.raft, .lease, .catchUp].contains(frame.kind) else { return .pass }
     switch states[link] {
     case .supported: return .pass
