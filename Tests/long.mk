@@ -15,6 +15,9 @@ tour: build ## run the scripted check of routing, faults and failover
 clients: $(BUILT) ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
 	PYTHON_MODULES="grpc websockets" $(call rings,clients -s --timed)
 
+http2-peers: $(BUILT) ## HTTP/2 of Go, Node.js, Java, nginx, grpcio and httpx: directly, through Envoy and through two nodes
+	$(call rings,http2_peers)
+
 kubernetes: $(BUILT) ## kubectl, Helm, the Python client, Traefik and a canary controller against three nodes
 	$(call rings,kubernetes)
 

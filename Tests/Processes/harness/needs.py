@@ -56,6 +56,23 @@ def xds_packages() -> None:
     os.environ.update(PYTHONPATH=place, PATH=f"{place}/envoy/_bin:{os.environ['PATH']}")
 
 
+@functools.cache
+def httpx() -> None:
+    """Makes httpx available to this process. For HTTP/2 it needs the h2 of `xds_packages`."""
+    done = install("python-packages", sys.executable, "httpx", "httpx==0.29.0")
+    place = done.stdout.strip()
+    skip_if(place if done.returncode else None)
+    sys.path.insert(1, place)
+    importlib.invalidate_caches()
+
+
+def go_libraries() -> None:
+    """Installs Go's HTTP/2 and gRPC into /usr/share/gocode."""
+    if not all(os.path.isdir(f"/usr/share/gocode/src/{name}") for name in ("golang.org/x/net/http2", "google.golang.org/grpc")):
+        done = install("packages", "--no-password", "golang-golang-x-net-dev", "golang-google-grpc-dev")
+        skip_if(done.stdout.strip() if done.returncode else None)
+
+
 def luajit() -> None:
     if not ctypes.util.find_library("luajit-5.1"):
         done = install("packages", "--no-password", "libluajit-5.1-2")

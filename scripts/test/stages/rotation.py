@@ -34,6 +34,7 @@ GROUPS: tuple[Group, ...] = (
     Group("front-door", ("front_door", "moving_address_figures", "login_life", "egress", "guarded_servers"), ("--trials=1", "--seed=1"),
           tools=("unpacked-nginx", "unpacked-apache", "unpacked-caddy", "tomcat10-instance-create")),
     Group("hosts", ("package", "hosts", "host_limits", "replacement"), ("--workloads=200",)),
+    Group("http2-peers", ("http2_peers",), lanes=2, tools=("go", "node", "javac", "unpacked-nginx")),
     Group("old-versions", ("healing", "upgrade_many"), lanes=2, commits=("e7aae30a",)),
     Group("providers", ("providers", "authorities", "handover"), tools=("unpacked-nginx", "certbot", "lexicon")),
     # The case without traffic waits for ten minutes.
