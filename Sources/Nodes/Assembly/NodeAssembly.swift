@@ -85,6 +85,7 @@ extension NodeParts {
     }
     if let audit { options.auditLog = { audit.output.add(calls: $0) } }
     options.ranOutOfFiles = { [log] in log.error(OpenFiles.shortage) }
+    options.ranOutOfMemory = { [log] in log.error(ProxyProblems.memoryShortage) }
     let receivers = ReceiverLog(log)
     options.receiverChanged = { receivers.note($0, isFailing: $1) }
     options.filterLog = { [log] line, isWarning in if isWarning { log.warning(line) } else { log.info(line) } }

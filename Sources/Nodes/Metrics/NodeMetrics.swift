@@ -79,6 +79,11 @@ struct NodeMetrics {
       counter(
         "mesh_proxy_connections_evicted_total", "Idle connections closed to make room for others.",
         statistics.counters.connectionsEvicted),
+      counter(
+        "mesh_proxy_streams_dropped_total", "Stalled streams reset while memory was short.", statistics.counters.streamsDropped),
+      counter(
+        "mesh_proxy_http2_errors_total", "HTTP/2 connections that the node ended for a peer's error or flood.",
+        statistics.counters.http2Errors),
       counter("mesh_proxy_requests_total", "Requests taken by the proxy.", statistics.counters.requests),
       counter(
         "mesh_proxy_requests_refused_total", "Requests refused as malformed or too large.", statistics.counters.requestsRefused),

@@ -22,7 +22,7 @@ from fault_lab import APP_PORT, OK, TO_APP, FaultLab, answering, route, with_sta
 from guard_lab import api_gateway, login, made, oidc, target
 from machines import Machines
 from mesh import eventually
-from objects import GATEWAY, document, mesh_config
+from objects import GATEWAY, GATEWAY_PORT, document, mesh_config
 
 Steps = Iterator[None]
 AT_APP: dict = {"matchLabels": {"app": "app"}}
@@ -554,6 +554,21 @@ def limit_of_open_files_is_lowered(lab: FaultLab) -> Steps:
     before = lab.limit_files(lab.open_files() + 4)
     yield
     lab.limit_files(before)
+
+
+@fault("short_of_memory", "short of memory", "find the clients that do not read", is_open=False)
+def clients_read_nothing(lab: FaultLab) -> Steps:
+    lab.configure(limits={"memoryMegabytes": 150})
+    lab.open()
+    download = with_status(200, "x" * (16 << 20))
+    lab.app.takes_over = lambda connection: (download if b"/large" in connection.recv(65536) else answering(OK))(connection)
+    with contextlib.ExitStack() as clients:
+        for _ in range(100):
+            client = clients.enter_context(socket.create_connection((lab.address, GATEWAY_PORT)))
+            with contextlib.suppress(OSError):
+                client.sendall(b"GET /large HTTP/1.1\r\nhost: app\r\n\r\n")
+                client.recv(1)
+        yield
 
 
 @fault("host_setup", "only 1024 files may be open", "LimitNOFILE", is_open=False)

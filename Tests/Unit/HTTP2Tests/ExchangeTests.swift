@@ -267,15 +267,54 @@ import Testing
     #expect(pair.client.seen == [.response(1, 413, ends: true), .closed(1, .noError, isNotProcessed: false)])
   }
 
-  @Test func `Such a response comes without the reset, which waits for a round trip`() throws {
-    let pair = Pair()
-    pair.server.recorder.onRequest = { stream, session in session.respond(stream, response(401), ends: true) }
-    _ = try #require(pair.client.session.request(request("POST /"), ends: false))
-    #expect(pair.server.take(pair.client.flush()) == nil)
-    #expect(pair.client.take(pair.server.flush()) == nil)
-    #expect(pair.client.seen == [.response(1, 401, ends: true)])
+  @Test(arguments: [0, 150]) func `A proxy's client may finish its upload after such a response`(fields: Int) throws {
+    let pair = Pair(server: .downstream)
+    pair.server.recorder.consumesAtOnce = false
+    pair.server.recorder.onRequest = { stream, session in session.respond(stream, response(431), ends: true) }
+    var head = request("POST /")
+    for i in 0..<fields { head.headers.add(try #require(HeaderName("x-\(i)")), "1") }
+    let stream = try #require(pair.client.session.request(head, ends: false))
+    _ = pair.client.write(stream, [UInt8](repeating: 1, count: 5 << 20))
     pair.run()
-    #expect(pair.client.seen.last == .closed(1, .noError, isNotProcessed: false))
+    #expect(pair.client.session.bufferedBytes == 0)
+    #expect(pair.client.seen.filter { $0 != .canWrite(1) } == [.response(1, 431, ends: true)])
+    pair.client.session.end(stream)
+    pair.run()
+    #expect(pair.server.session.openStreams == 0)
+  }
+
+  @Test func `A client that has sent a short body gets no frame after such a response`() {
+    let side = Side.server(limits: .downstream)
+    side.recorder.onRequest = { stream, session in session.respond(stream, response(401), ends: true) }
+    side.take(Frame.headers(1, Frame.post, flags: Frame.endHeaders))
+    #expect(side.frames().map(\.type) == [1])
+    side.take(Frame.data(1, [1, 2, 3]) + Frame.data(1, [], flags: Frame.endStream))
+    #expect(side.frames().isEmpty)
+  }
+
+  @Test func `Blanks at the ends of a value are dropped`() {
+    let side = Side.server()
+    side.take(Frame.headers(1, Frame.get + [("authorization", "Bearer "), ("x", "\t1 2 "), ("y", "  ")]))
+    #expect(side.recorder.lines[1] == ["authorization: Bearer", "x: 1 2", "y: "])
+  }
+
+  @Test func `Trailers may be as long as a head`() {
+    let side = Side.client()
+    _ = side.session.request(request("GET /"), ends: true)
+    _ = side.flush()
+    let message = String(repeating: "m", count: 12_000)
+    side.take(Frame.headers(1, [(":status", "200")], flags: Frame.endHeaders) + Frame.headers(1, [("grpc-message", message)]))
+    #expect(side.seen.contains(.ended(1, trailers: ["grpc-message: " + message])))
+  }
+
+  @Test func `A client that shuts down sends its GOAWAY after its last stream`() {
+    let side = Side.client()
+    _ = side.session.request(request("GET /"), ends: true)
+    side.session.shutDown()
+    #expect(side.frames().map(\.type) == [1])
+    side.take(Frame.headers(1, [(":status", "200")]))
+    #expect(side.frames().map(\.type) == [7])
+    #expect(side.session.isFinished)
   }
 
   @Test func `A reset stream is cut for the peer, and silent for whoever reset it`() throws {

@@ -92,6 +92,58 @@ import Testing
     #expect(result.rounds == 2000)
   }
 
+  @Test func `Streams that are cancelled after their response has begun are no flood`() {
+    let side = Side.server()
+    side.recorder.onRequest = { stream, session in session.respond(stream, response(200), ends: false) }
+    let result = feed(side, 5000) { i in
+      (i == 0 ? [] : Frame.reset(UInt32(2 * i - 1))) + Frame.headers(UInt32(2 * i + 1), Frame.get)
+    }
+    #expect(result.rounds == 5000)
+  }
+
+  @Test func `A response that has not left does not excuse a rapid reset`() {
+    let side = Side.server()
+    side.recorder.onRequest = { stream, session in session.respond(stream, response(404), ends: false) }
+    let result = feed(side, 5000) { i in Frame.headers(UInt32(2 * i + 1), Frame.get) + Frame.reset(UInt32(2 * i + 1)) }
+    expectCalm(side, result, .tooManyResets)
+  }
+
+  @Test func `A hundred calls a second that pass a deadline of 300 ms are no flood`() {
+    let side = Side.server()
+    let result = feed(side, 5000, at: { Double($0) / 100 }) { i in
+      (i < 30 ? [] : Frame.reset(UInt32(2 * (i - 30) + 1))) + Frame.headers(UInt32(2 * i + 1), Frame.get)
+    }
+    #expect(result.rounds == 5000)
+  }
+
+  @Test func `A server may answer every DATA frame with a reset, but not send resets without end`() throws {
+    let side = Side.client()
+    let stream = try #require(side.session.request(request("POST /"), ends: false))
+    for _ in 0..<5000 {
+      _ = side.write(stream, [1])
+      _ = side.flush()
+    }
+    #expect(feed(side, 5000) { _ in Frame.reset(1, 5) }.rounds == 5000)
+    expectCalm(side, feed(side, 100_000) { _ in Frame.reset(1, 5) }, .tooManyControlFrames)
+  }
+
+  @Test func `A node that passes on its clients' resets is worn out before the other node's budget`() throws {
+    let pair = Pair(client: .mesh, server: .mesh)
+    while !pair.client.session.isWorn {
+      let streams = (0..<pair.client.session.availableStreams - 1).compactMap { _ in
+        pair.client.session.request(request("GET /"), ends: true)
+      }
+      // The last round begins just before the limit, with all streams that there may be.
+      let count = pair.server.seen.isEmpty ? HTTP2Limits.mesh.brokenStreams - 1 : streams.count
+      for stream in streams.prefix(count) { pair.client.session.reset(stream, .cancel) }
+      pair.run()
+    }
+    #expect(pair.server.session.failure == nil)
+    let flooder = Side.server(limits: .mesh)
+    let result = feed(flooder, 5000) { i in Frame.headers(UInt32(2 * i + 1), Frame.get) + Frame.reset(UInt32(2 * i + 1)) }
+    expectCalm(flooder, result, .tooManyResets)
+  }
+
   // MARK: Frames without work
 
   static let idleFrames: [(String, [UInt8])] = [
@@ -256,6 +308,14 @@ import Testing
     _ = side.flush()
     let result = feed(side, 5000) { _ in Frame.headers(1, [(":status", "103")], flags: Frame.endHeaders) }
     expectCalm(side, result, .tooManyControlFrames)
+  }
+
+  @Test func `Interim responses may come for as long as a request takes`() {
+    let side = Side.client()
+    _ = side.session.request(request("GET /"), ends: true)
+    _ = side.flush()
+    _ = feed(side, 5000, at: { Double($0) / 10 }) { _ in Frame.headers(1, [(":status", "102")], flags: Frame.endHeaders) }
+    #expect(side.seen == Array(repeating: .response(1, 102, ends: false), count: 5000))
   }
 
   @Test func `Bytes that are no HTTP/2 end the connection at once`() {

@@ -103,8 +103,10 @@ import Testing
     #expect(pair.server.recorder.bodies.isEmpty)
   }
 
-  @Test func `A stream gets no WINDOW_UPDATE after its response, which nginx would take for an error`() {
-    let side = Side.server(limits: limits(stream: 65_535))
+  @Test func `A stream with room gets no WINDOW_UPDATE after its response, which nginx would take for an error`() {
+    var limits = HTTP2Limits.downstream
+    limits.streamWindow = 65_535
+    let side = Side.server(limits: limits)
     side.recorder.onRequest = { stream, session in session.respond(stream, response(413), ends: true) }
     side.take(Frame.headers(1, Frame.post, flags: Frame.endHeaders))
     for _ in 0..<3 { side.take(Frame.data(1, bytes(16_000))) }

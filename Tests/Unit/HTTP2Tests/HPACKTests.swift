@@ -35,6 +35,24 @@ import Testing
     #expect(block[block.count - 9] == 0x1F)
   }
 
+  @Test(arguments: ["x-api-key", "cookie"]) func `A field that came as never indexed goes on so`(name: String) throws {
+    let server = Side.server()
+    let secret = String(repeating: "s", count: 30)
+    let field = [0x10] + Frame.string(Array(name.utf8)) + Frame.string(Array(secret.utf8))
+    server.take(Frame.frame(1, flags: Frame.endHeaders | Frame.endStream, stream: 1, Frame.block(Frame.get) + field + field))
+    let head = try #require(server.recorder.requests[1])
+    let pair = Pair()
+    for _ in 0..<3 {
+      _ = pair.client.session.request(head, ends: true)
+      let block = try #require(pair.client.frames().last).payload
+      #expect(String(decoding: block, as: UTF8.self).contains(secret))
+    }
+  }
+
+  @Test func `A cookie of 9,000 bytes takes less than the 8 KiB that nginx allows`() throws {
+    #expect(try lastBlock(of: 1) { _ in [("cookie", String(repeating: "a1b2", count: 2250))] }.count < 8192)
+  }
+
   @Test func `Fields arrive unchanged while both tables fill and evict`() throws {
     var random = SeededGenerator(seed: 1)
     let heads = (0..<400).map { _ in

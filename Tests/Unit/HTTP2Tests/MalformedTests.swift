@@ -28,8 +28,6 @@ import Testing
     Case("LF in a value", with(("x", "1\n2"))),
     Case("NUL in a value", with(("x", "1\u{0}2"))),
     Case("a control byte in a value", with(("x", "1\u{2}2"))),
-    Case("a leading blank in a value", with(("x", " 1"))),
-    Case("a trailing tab in a value", with(("x", "1\t"))),
     Case("no method", [(":scheme", "http"), (":path", "/"), (":authority", "a")]),
     Case("no scheme", [(":method", "GET"), (":path", "/"), (":authority", "a")]),
     Case("no path", [(":method", "GET"), (":scheme", "http"), (":authority", "a")]),

@@ -183,7 +183,7 @@ import Testing
     "HTTP/1.1 200 OK\nContent-Length: 0\n\n", "HTTP/1.1 200 O\0K\r\n\r\n", "HTTP/2.0 200 OK\r\n\r\n", "nonsense\r\n\r\n",
     "HTTP/1.1 101 Switching Protocols\r\nUpgrade: h2c\r\nConnection: upgrade\r\n\r\n",
     "HTTP/1.1 200 OK\r\nConnection: content-length\r\nContent-Length: 0\r\n\r\n",
-    String(repeating: "HTTP/1.1 103 Early Hints\r\n\r\n", count: 9),
+    String(repeating: "HTTP/1.1 103 Early Hints\r\n\r\n", count: 10 * InterimBudget.burst),
   ]
 
   @Test func `A19: an answer that is no valid HTTP is 502, and its connection is not used again`() async throws {
@@ -245,7 +245,7 @@ import Testing
     #expect(closed == 1)
   }
 
-  @Test func `A19: interim answers pass without what concerns one connection, and no more than eight of them`() async throws {
+  @Test func `A19: interim answers pass without what concerns one connection, and no flood of them`() async throws {
     let plan = Doors.Plan(script: { _, wire in
       while !wire.receive(until: "\r\n\r\n").isEmpty {
         wire.send(
@@ -261,7 +261,7 @@ import Testing
       #expect(answer.hasPrefix("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 200 "), "\(answer)")
     }
     let flood = Origin.http2 { peer, id in
-      for _ in 0..<9 { peer.interim(id, status: 103) }
+      for _ in 0..<(10 * InterimBudget.burst) { peer.interim(id, status: 103) }
       peer.respond(id, body: [])
     }
     let (status, _) = try await HTTP2UpstreamTests.mesh(flood.port, protocol: .http2).run {

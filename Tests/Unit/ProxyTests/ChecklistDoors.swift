@@ -1,4 +1,3 @@
-import Dispatch
 import Glibc
 import HTTPCodec
 import Networking
@@ -202,12 +201,16 @@ extension Doors {
 extension Wire {
   /// The plain side of a TLS connection; closed at once when the handshake fails.
   static func secured(port: UInt16, _ context: TLSContext, serverName: String?) -> Wire {
+    plainSide { TLSWire(port: port, context, serverName: serverName) }
+  }
+
+  static func plainSide(of connect: @escaping @Sendable () -> TLSWire?) -> Wire {
     var pair: [Int32] = [-1, -1]
     socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &pair)
     let (near, far) = (pair[0], pair[1])
-    DispatchQueue.global().async {
+    Origin.thread {
       defer { Glibc.close(far) }
-      guard let line = TLSWire(port: port, context, serverName: serverName) else { return }
+      guard let line = connect() else { return }
       relay(line, far)
     }
     return Wire(near)
@@ -222,7 +225,7 @@ extension Wire {
       var polls = [
         pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0), pollfd(fd: far, events: Int16(POLLIN), revents: 0),
       ]
-      guard poll(&polls, 2, 10_000) > 0 else { return }
+      guard line.session.hasPending || poll(&polls, 2, 10_000) > 0 else { return }
       if polls[1].revents != 0 {
         let count = recv(far, &buffer, buffer.count, 0)
         guard count > 0 else { return }

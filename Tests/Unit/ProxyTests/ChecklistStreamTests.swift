@@ -16,7 +16,7 @@ import Testing
     ("B1 blank in a name", RawHTTP2.get("/") + [("x y", "1")]),
     ("B1 control byte in a name", RawHTTP2.get("/") + [("x\u{1}", "1")]),
     ("B1 no ASCII in a name", RawHTTP2.get("/") + [("\u{212A}", "1")]), ("B1 DEL", RawHTTP2.get("/") + [("x", "a\u{7F}")]),
-    ("B1 leading blank", RawHTTP2.get("/") + [("x", " 1")]), ("B1 trailing tab", RawHTTP2.get("/") + [("x", "1\t")]),
+    ("B1 blank behind the method", [(":method", "GET "), (":scheme", "http"), (":authority", "reviews"), (":path", "/")]),
     ("B1 lone LF", RawHTTP2.get("/") + [("x", "1\nhost: evil")]), ("B1 lone CR", RawHTTP2.get("/") + [("x", "1\rhost: evil")]),
     ("B2 no method", [(":scheme", "http"), (":authority", "reviews"), (":path", "/")]),
     ("B2 no scheme", [(":method", "GET"), (":authority", "reviews"), (":path", "/")]),

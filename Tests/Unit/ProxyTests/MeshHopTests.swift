@@ -37,6 +37,7 @@ import Testing
   /// The server's node: one workload in front of `port`.
   static func server(
     _ port: UInt16, _ identity: ProxyIdentities.Workload, without: Bool = false, isLegacyHTTP: Bool = false,
+    speaking portProtocol: PortProtocol = .http,
     configure: @escaping @Sendable (inout SnapshotSettings) -> Void = { _ in }
   ) -> ProxyState {
     var mesh = TestMesh()
@@ -47,7 +48,7 @@ import Testing
     if isLegacyHTTP { mesh.workloads[0].labels[LegacyHTTP.label] = "true" }
     let local = LocalWorkload(
       workload: 0, identity: TestMesh.identity("reviews"), address: "127.0.0.1",
-      ports: [WorkloadRecord.Port(name: "http", servicePort: 80, port: port, protocol: .http)], outbound: 0,
+      ports: [WorkloadRecord.Port(name: "http", servicePort: 80, port: port, protocol: portProtocol)], outbound: 0,
       outboundPort: nil, isGateway: false, health: .healthy)
     mesh.locals = without ? [] : [local]
     return ProxyState(

@@ -62,7 +62,7 @@ import Testing
     let limits = OverloadLimits.ofThisProcess()
     #expect(limits.memoryBytes > 64 << 20)
     #expect(limits.connections >= 64 && limits.connectionsPerSource <= max(32, limits.connections))
-    #expect(MemoryGauge.usedBytes() > 1 << 20 && MemoryGauge.usedBytes() < limits.memoryBytes)
+    #expect(MemoryGauge.residentBytes() > 1 << 20 && MemoryGauge.residentBytes() < limits.memoryBytes)
   }
 
   @Test(arguments: [(256, 64, 192), (1_024, 352, 768), (65_536, 32_480, 65_024)])
@@ -114,11 +114,23 @@ import Testing
     #expect(guardian().measured(memoryBytes: 0, groupPercent: 95) == .overloaded)
   }
 
+  @Test func `the bytes in this process's sockets are counted`() async {
+    let origin = Origin { origin, _ in origin.awaitPermission() }
+    let counted = await blocking {
+      let wire = Wire.connect(port: origin.port)
+      wire.send([UInt8](repeating: 1, count: 60_000))
+      var sockets = SocketMemory()
+      return withExtendedLifetime(wire) { sockets.bytes(within: 0, clock: EventLoop.monotonicNow) }
+    }
+    origin.permit()
+    #expect(counted >= 60_000)
+  }
+
   @Test func `without memory requests are answered 503 OM at once, and the node lives on`() async throws {
     let origin = Origin.text("never")
     let mesh = TestMesh(endpoints: [TestMesh.endpoint(origin.port)])
     // A few percent above the limit at which requests are refused, and below the one at which connections are.
-    let now = MemoryGauge.usedBytes()
+    let now = MemoryGauge.residentBytes()
     let options = options { $0.memoryBytes = now / 100 * 104 }
     let (responses, statistics) = try await mesh.run(options) { port in
       (0..<3).map { _ in TestClient(port: port).request(Self.get) }

@@ -28,10 +28,10 @@ import Testing
     return (pings, nil, false)
   }
 
-  @Test func `an application gets a ping only with a request after a long silence`() {
-    #expect(run(.application, [9000: .request]).pings == [])
-    #expect(run(.application, [11_000: .request]) == ([11_000], 16_000, false))
-    #expect(run(.application, [11_000: .request, 11_010: .heard]) == ([11_000], nil, false))
+  @Test func `an application gets only the operator's pings`() {
+    #expect(run(.application, [11_000: .request, 60_000: .request]) == ([], nil, false))
+    let written = HTTP2KeepAlive(interval: .seconds(20), timeout: .seconds(7))
+    #expect(run(.application, keepAlive: written, [11_000: .request]) == ([20_000], 27_000, true))
   }
 
   @Test func `a node that somebody waits for may be silent for five seconds`() {

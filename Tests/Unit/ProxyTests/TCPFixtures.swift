@@ -104,6 +104,13 @@ final class TLSWire {
     guard session.handshake() == .done else { return nil }
   }
 
+  /// The server's side.
+  init?(accepting wire: Wire, _ context: TLSContext) {
+    guard let session = try? TLSSession(context, descriptor: wire.descriptor), session.handshake() == .done else { return nil }
+    self.wire = wire
+    self.session = session
+  }
+
   func send(_ text: String) {
     var text = text
     text.withUTF8 { _ = session.write(UnsafeRawBufferPointer($0)) }

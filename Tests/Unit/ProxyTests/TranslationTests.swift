@@ -186,7 +186,7 @@ enum RawHTTP2 {
     "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
     "HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n", "HTTP/1.1 20 OK\r\n\r\n", "HTTP/1.1 200 OK\r\nX : 1\r\n\r\n",
     "nonsense\r\n\r\n",
-    String(repeating: "HTTP/1.1 102 Processing\r\n\r\n", count: 9),
+    String(repeating: "HTTP/1.1 102 Processing\r\n\r\n", count: 10 * InterimBudget.burst),
   ]) func `a malformed answer of HTTP/1 is 502 to a client of HTTP/2`(answer: String) async throws {
     let origin = Origin { _, wire in
       _ = wire.receive(until: "\r\n\r\n")

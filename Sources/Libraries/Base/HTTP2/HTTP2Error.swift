@@ -36,7 +36,7 @@ public struct HTTP2Error: Error, Hashable, Sendable, CustomStringConvertible {
   public enum Reason: String, Hashable, Sendable, CaseIterable {
     /// Frames, HPACK or flow control against RFC 9113; `code` says which.
     case protocolViolation = "http2_protocol_violation"
-    /// More streams reset, by the peer or through its fault, than the budget allows (CVE-2023-44487, CVE-2025-8671).
+    /// More streams reset rapidly by a client, or through its fault, than the budget allows (CVE-2023-44487, CVE-2025-8671).
     case tooManyResets = "http2_too_many_resets"
     /// PING, SETTINGS, PRIORITY, WINDOW_UPDATE, CONTINUATION, empty or unknown frames without work (CVE-2019-9511 to 9518).
     case tooManyControlFrames = "http2_too_many_control_frames"
@@ -59,6 +59,25 @@ public struct HTTP2Error: Error, Hashable, Sendable, CustomStringConvertible {
   public var description: String { "\(reason.rawValue) (\(code))" }
 }
 
+/// Which side broke a stream off, and by what frame.
+public enum HTTP2Cause: Hashable, Sendable {
+  case resetByPeer(HTTP2Code)
+  /// The peer sent GOAWAY, and did not finish the stream.
+  case goAwayOfPeer(HTTP2Code)
+  /// The peer broke a rule on this stream.
+  case ownReset(HTTP2Code)
+  case ownGoAway(HTTP2Error)
+  /// This side dropped the connection, since a PING had no answer in time.
+  case missedPing
+
+  public var isOwn: Bool {
+    switch self {
+    case .resetByPeer, .goAwayOfPeer: false
+    case .ownReset, .ownGoAway, .missedPing: true
+    }
+  }
+}
+
 /// How a stream ended.
 public struct HTTP2StreamEnd: Hashable, Sendable {
   /// `noError` when both sides ended the stream properly.
@@ -67,4 +86,6 @@ public struct HTTP2StreamEnd: Hashable, Sendable {
   public let isNotProcessed: Bool
   /// The error in the peer's message, or in ours for it.
   public var refusal: MessageError?
+  /// Nil for a proper end, and for a connection that ended without a word.
+  public var cause: HTTP2Cause?
 }

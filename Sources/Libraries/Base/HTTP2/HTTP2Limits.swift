@@ -4,6 +4,8 @@ import HTTPCodec
 public struct HTTP2Limits: Hashable, Sendable {
   /// Streams the peer may have open at once (SETTINGS_MAX_CONCURRENT_STREAMS). RFC 9113 recommends at least 100.
   public var concurrentStreams: UInt32 = 100
+  /// Streams that a client opens before it knows the server's limit.
+  public var streamsBeforeSettings: UInt32 = 100
   /// Bytes of body a peer may send on a stream before we took any of them. Bounds memory per stream.
   public var streamWindow: Int32 = 256 * 1024
   /// Bytes of body a peer may send on all streams together. Bounds memory per connection.
@@ -17,14 +19,20 @@ public struct HTTP2Limits: Hashable, Sendable {
   /// Small CONTINUATION frames of one header section, and the whole frames that it may fill after its first. 60 KiB fit into four
   /// frames; more are an attack (CVE-2024-28182).
   public var continuations = 8
-  /// Streams that may be reset, by the peer or by its fault, in a burst; and per second after that. A stream that ends
-  /// properly gives one back, so a peer that resets less than half of its streams never meets this limit.
-  public var resetBurst = 200
+  /// Rapid resets, and resets by a client's fault, in a burst (as in Envoy); and per second after that. A stream that ends
+  /// properly earns one, so a client that resets less than half of its streams never meets this limit.
+  public var resetBurst = 500
   public var resetsPerSecond = 33
+  /// A client's reset is rapid if it comes this soon after the request, and before the response. Later ones are bounded by
+  /// `concurrentStreams`, and deadlines bring them in any number.
+  public static let rapidResetTime: Duration = .milliseconds(100)
+  /// After so many broken streams a client should use another connection. Servers count resets against the connection, which
+  /// many callers share; Netty allows 200 in half a minute.
+  public var brokenStreams: Int = 100
   /// Streams that are refused without counting as resets, while the peer has not yet seen our limit. Envoy opens 1,024 at once.
   public var refusalsBeforeSettings: Int = 1024
   /// Frames without work (see `tooManyControlFrames`) in a burst, and per second after that. Each request and each DATA
-  /// frame we send gives ten back, as they justify WINDOW_UPDATE and PRIORITY frames.
+  /// frame we send earns ten, as they justify WINDOW_UPDATE, PRIORITY and RST_STREAM frames.
   public var controlFrameBurst = 1000
   public var controlFramesPerSecond = 100
   /// PING and SETTINGS acknowledgements waiting to be written: more only wait when the peer does not read.
@@ -35,8 +43,9 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var streamSendBuffer = 64 * 1024
   /// The same for all streams of a connection together.
   public var connectionSendBuffer = 1024 * 1024
-  /// The reset after an early response waits for a round trip. Other nodes need no such care.
-  public var delaysResetAfterResponse = true
+  /// After an early response, the rest of the request is read and dropped until the user resets the stream. Otherwise the stream
+  /// is reset at once (RFC 9113 8.1), at which httpx and Java's client hang, and curl 7.88 drops the response.
+  public var swallowsUnwantedBodies: Bool = false
   /// Large responses wait for the small ones. Otherwise all streams take turns.
   public var sharesBandwidth: Bool = false
   /// Keeps the unacknowledged data within a `FlightWindow`. For a connection that relays carry, whose buffers TCP does not see.
@@ -44,11 +53,29 @@ public struct HTTP2Limits: Hashable, Sendable {
 
   public init() {}
 
+  /// For the proxy's clients. Java's client fails beyond the limit of streams, and gRPC's waits; Envoy allows as many.
+  public static let downstream: HTTP2Limits = {
+    var limits = HTTP2Limits()
+    limits.concurrentStreams = 1024
+    limits.swallowsUnwantedBodies = true
+    return limits
+  }()
+
+  /// For the proxy's connections to applications. A response head of up to 1 MiB fails its own stream, and not the connection.
+  public static let upstream: HTTP2Limits = {
+    var limits = HTTP2Limits()
+    limits.continuations = 64
+    return limits
+  }()
+
   /// Between nodes: few connections with many streams, and a peer with a verified identity.
   public static let mesh: HTTP2Limits = {
     var limits = HTTP2Limits()
     limits.concurrentStreams = 1024
+    limits.streamsBeforeSettings = 1024
     limits.connectionWindow = 16 * 1024 * 1024
+    // With the streams that are open by then, a node stays below the burst, whatever its clients cancel.
+    limits.brokenStreams = 900
     limits.resetBurst = 2000
     limits.resetsPerSecond = 1000
     limits.controlFrameBurst = 10_000
@@ -58,9 +85,7 @@ public struct HTTP2Limits: Hashable, Sendable {
     // field here.
     limits.message.fields += 28
     limits.message.headBytes += 128 * 32 + 12 * 1024
-    limits.message.trailerBytes += 128 * 32
     limits.continuations += 1
-    limits.delaysResetAfterResponse = false
     limits.sharesBandwidth = true
     return limits
   }()

@@ -14,8 +14,9 @@ extension HTTP2Session {
     headQueued(stream, ends: ends)
   }
 
-  /// Sends an interim response (RFC 9110 15.2) before the final one.
+  /// Sends an interim response (RFC 9110 15.2) before the final one. It is dropped if the client does not read.
   public func interim(_ stream: HTTP2Stream, _ head: borrowing ResponseHead) {
+    guard queue.count < limits.connectionSendBuffer else { return }
     guard canAct(stream), role == .server, head.isInterim, !stream.state.hasSentHead, canSend(head.headers) else { return }
     queue.add(status: head.status, head.headers, stream: stream.id, ends: false)
   }
@@ -30,6 +31,12 @@ extension HTTP2Session {
 
   /// What a client takes for the peer's limit when it names none: more would not be answered sooner.
   private static let streamsWithoutLimit: UInt32 = 1024
+
+  /// The peer takes no more body bytes for now, on any stream.
+  public var isWindowClosed: Bool { sendWindow <= 0 }
+
+  /// See `HTTP2Limits.brokenStreams`.
+  public var isWorn: Bool { brokenStreams >= limits.brokenStreams }
 
   /// The peer takes extended CONNECT (RFC 8441), so requests with `wantsUpgrade` can be sent.
   public var peerAllowsExtendedConnect: Bool { peer.allowsExtendedConnect }
@@ -133,12 +140,13 @@ extension HTTP2Session {
   }
 
   /// Ends the connection without losing a request (RFC 9113 6.8). A server first announces it, and names the last stream it
-  /// serves one round trip later, so that requests on the way still arrive; a client just opens no more streams.
+  /// serves one round trip later, so that requests on the way still arrive. A client opens no more streams, and sends its GOAWAY
+  /// after the last one, since Tomcat ends all streams at that frame.
   /// `isFinished` becomes true when the last stream has ended.
   public func shutDown() {
     guard failure == nil, shutdown == .none else { return }
-    if role == .client { return finishShutdown() }
     shutdown = .announced
+    if role == .client { return streams.count == 0 ? finishShutdown() : () }
     queue.add(goAway: .noError, lastStream: .max)
     queue.add(ping: Ping.shutdown)
   }

@@ -13,7 +13,10 @@ extension HTTP2Session {
 
   func takeBlock(_ head: FrameHead, _ block: Span<UInt8>) throws(HTTP2Error) {
     let ends = head.has(.endStream)
-    guard let stream = try stream(ofHeaders: head) else { return try messages.discard(block) }
+    guard let stream = try stream(ofHeaders: head) else {
+      if role == .client { try chargeControlFrame() }
+      return try messages.discard(block)
+    }
     try require(!stream.state.hasEnded, else: .streamClosed)
     guard isListening(to: stream) else {
       try messages.discard(block)
@@ -34,7 +37,11 @@ extension HTTP2Session {
       stream.state.refusal = error
       events?.requestRefused(stream, error: error, on: self)
     case .response:
-      if stream.response.isInterim { try chargeControlFrame() }
+      do throws(MessageError) {
+        if stream.response.isInterim { try stream.state.interims.take(at: now) }
+      } catch {
+        return try refuse(stream, .enhanceYourCalm, because: error)
+      }
       stream.state.hasFinalHead = !stream.response.isInterim
       stream.state.hasEnded = ends
       events?.responseArrived(stream, ends: ends, on: self)
@@ -55,7 +62,11 @@ extension HTTP2Session {
     guard queue.count <= limits.connectionSendBuffer + streams.count * limits.message.headBytes else {
       throw .flood(.tooManyAcknowledgements)
     }
-    if streams.count < limits.concurrentStreams { return open(head.stream) }
+    if streams.count < limits.concurrentStreams {
+      let stream = open(head.stream)
+      stream.state.openedAt = now
+      return stream
+    }
     queue.add(reset: .refusedStream, stream: head.stream)
     refusedStreams += 1
     if settingsAreAcknowledged || refusedStreams > limits.refusalsBeforeSettings { try chargeReset() }
@@ -64,7 +75,7 @@ extension HTTP2Session {
 
   /// Whether the user wants the rest of the peer's message.
   @inline(__always) private func isListening(to stream: HTTP2Stream) -> Bool {
-    !stream.state.isDetached && stream.state.refusal == nil && stream.state.resetCode == nil
+    !stream.state.isDetached && stream.state.refusal == nil && stream.state.resetCode == nil && !stream.state.isSwallowing
   }
 
   // MARK: Bodies
@@ -96,11 +107,11 @@ extension HTTP2Session {
     if padding > 0 { releaseConnectionWindow(padding) }
     guard let stream else { return }
     try require(!stream.state.hasEnded, else: .streamClosed)
+    let isWithinWindow = stream.state.window.take(head.length, of: streamWindowSize)
+    if stream.state.isSwallowing, !head.has(.endStream) { keepSwallowing(stream) }
     guard isListening(to: stream) else { return }
     guard stream.state.hasFinalHead else { return try refuse(stream, .protocolError, because: MessageError(.extraBytes)) }
-    guard stream.state.window.take(head.length, of: streamWindowSize) else {
-      return try refuse(stream, .flowControlError, because: MessageError(.extraBytes))
-    }
+    guard isWithinWindow else { return try refuse(stream, .flowControlError, because: MessageError(.extraBytes)) }
     if let left = stream.state.bodyBytesLeft {
       guard bodyLength <= left else { return try refuse(stream, .protocolError, because: MessageError(.lengthMismatch)) }
       stream.state.bodyBytesLeft = left - UInt64(bodyLength)

@@ -88,20 +88,21 @@ extension HTTP2Session {
     guard controlFrames.take(at: now) else { throw .flood(.tooManyControlFrames) }
   }
 
+  /// A client has opened all streams itself, so it needs no budget for their resets.
   func chargeReset() throws(HTTP2Error) {
-    guard resets.take(at: now) else { throw .flood(.tooManyResets) }
+    guard role == .client || resets.take(at: now) else { throw .flood(.tooManyResets) }
   }
 
   private func requireRoomForAcknowledgement() throws(HTTP2Error) {
     guard queue.acknowledgements < limits.acknowledgements else { throw .flood(.tooManyAcknowledgements) }
   }
 
-  /// Resets a stream for the peer's fault. That counts like a reset by the peer (CVE-2025-8671).
+  /// Resets a stream for the peer's fault. That counts like a rapid reset (CVE-2025-8671).
   func refuse(_ stream: HTTP2Stream, _ code: HTTP2Code, because error: MessageError? = nil) throws(HTTP2Error) {
     guard stream.state.resetCode == nil else { return }
     if let error { stream.state.refusal = role == .client ? MessageError(error.reason, status: 502) : error }
     queue.add(reset: code, stream: stream.id)
-    close(stream, code: code)
+    close(stream, code: code, cause: .ownReset(code))
     try chargeReset()
   }
 
@@ -111,8 +112,12 @@ extension HTTP2Session {
     try require(head.length == 4, else: .frameSizeError)
     try require(wasOpened(head.stream))
     if role == .server { try peerStreams.take(head) }
-    try chargeReset()
-    if let stream = streams[head.stream] { close(stream, code: HTTP2Code(rawValue: payload.number(at: 0))) }
+    try chargeControlFrame()
+    guard let stream = streams[head.stream] else { return }
+    let isAnswered = stream.state.hasSentHead && stream.id <= lastSentStream
+    if !isAnswered, now - stream.state.openedAt < HTTP2Limits.rapidResetTime { try chargeReset() }
+    let code = HTTP2Code(rawValue: payload.number(at: 0))
+    close(stream, code: code, cause: .resetByPeer(code))
   }
 
   private func takeWindowUpdate(_ id: Int32, increment: Int) throws(HTTP2Error) {
@@ -157,18 +162,16 @@ extension HTTP2Session {
     } else if payload == Ping.flight {
       flight.acknowledge(at: now)
       probeFlight()
-    } else if role == .server, payload >> 32 == Ping.earlyResponse {
-      if let stream = streams[Int32(truncatingIfNeeded: payload)], stream.state.isEndSent { queueReset(of: stream, .noError) }
     } else {
       events?.pongReceived(payload, on: self)
     }
   }
 
   private func takeGoAway(lastStream: Int32, _ code: HTTP2Code) {
-    let isLower = lastStream < peerLastStream ?? .max
-    peerLastStream = min(lastStream, peerLastStream ?? .max)
-    if role == .client, isLower {
-      for stream in streams.all where stream.id > lastStream { close(stream, code: .refusedStream) }
+    let before = peerGoAway ?? (lastStream: .max, code: .noError)
+    peerGoAway = (min(lastStream, before.lastStream), code == .noError ? before.code : code)
+    if role == .client, lastStream < before.lastStream {
+      for stream in streams.all where stream.id > lastStream { close(stream, code: .refusedStream, cause: .goAwayOfPeer(code)) }
     }
     events?.goAwayReceived(lastStream: lastStream, code: code, on: self)
   }

@@ -10,7 +10,7 @@ extension HTTP2Session {
     failure == nil ? !queue.isEmpty || sendWindow > 0 && turns.count > 0 || !cutStreams.isEmpty : !lastGoAwayIsWritten
   }
 
-  /// With `HTTP2Limits.limitsFlight`, call it before each `send`.
+  /// Call it before each `send`, for `HTTP2Limits.limitsFlight` and `HTTP2Stream.movedAt`.
   public func advance(to now: Instant) {
     self.now = now
     probeFlight()
@@ -71,6 +71,7 @@ extension HTTP2Session {
     }
     stream.advance(by: length, keepingUpTo: limits.streamSendBuffer)
     stream.state.sendWindow -= length
+    stream.state.movedAt = now
     sendWindow -= length
     bufferedBytes -= length
     controlFrames.give(Self.controlFramesPerWork)
@@ -110,18 +111,11 @@ extension HTTP2Session {
   }
 
   /// A response that is complete before its request: the rest of the request is not wanted (RFC 9113 8.1). Tunnels go on.
-  ///
-  /// curl 7.88 drops a response that it reads together with that reset. So the reset waits for the answer to a PING, by which
-  /// time a short request has ended anyway.
   private func endSent(_ stream: HTTP2Stream) {
     stream.state.isEndSent = true
     if stream.state.hasEnded { return close(stream, code: .noError) }
     guard role == .server, !stream.isTunnel else { return }
-    guard limits.delaysResetAfterResponse, stream.state.refusal == nil else { return queueReset(of: stream, .noError) }
-    // Neither the pong nor a reset by which the client stops sending is a flood.
-    controlFrames.give(1)
-    resets.give(1)
-    queue.add(ping: Ping.earlyResponse << 32 | UInt64(stream.id))
+    if limits.swallowsUnwantedBodies { keepSwallowing(stream) } else { queueReset(of: stream, .noError) }
   }
 
   /// Resets the cut streams, once nothing more of them can be sent; false when there are none.

@@ -17,8 +17,6 @@ public final class HTTP2Session {
   enum Ping {
     static let shutdown: UInt64 = 0x6D65_7368_2D67_6F21
     static let flight: UInt64 = 0x666C_6967_6874_0000
-    /// The upper half; the lower half is a stream.
-    static let earlyResponse: UInt64 = 0x646F_6E65
   }
 
   /// The frames without work that each request and each DATA frame of ours justifies.
@@ -31,11 +29,11 @@ public final class HTTP2Session {
   /// Why the session ended by its own decision or for the peer's errors; nil while it is well.
   public internal(set) var failure: HTTP2Error?
   /// The peer sent GOAWAY, or we did: no new streams.
-  public var isDraining: Bool { shutdown != .none || peerLastStream != nil }
+  public var isDraining: Bool { shutdown != .none || peerGoAway != nil }
   /// Body bytes of all streams that wait to be framed.
   public internal(set) var bufferedBytes: Int = 0
   /// The connection's window opens as the users of its streams consume, and not as bytes are taken off the wire: bounds what a
-  /// connection may bring while memory is short, at the price that readers who stand still hold up the others.
+  /// connection may bring, at the price that readers who stand still hold up the others.
   public var withholdsConnectionWindow: Bool = false
 
   let allowsExtendedConnect: Bool
@@ -51,13 +49,14 @@ public final class HTTP2Session {
   // Receiving.
   var reader: FrameReader
   var messages: MessageReader
-  var peer: PeerSettings = .init()
+  var peer: PeerSettings
   var peerStreams: PeerStreams = .init()
-  /// From the peer's GOAWAY: it has not processed the streams above this one.
-  var peerLastStream: Int32?
+  /// The peer has not processed the streams above `lastStream`.
+  var peerGoAway: (lastStream: Int32, code: HTTP2Code)?
   var window: ReceiveWindow = .init()
   var settingsAreAcknowledged: Bool = false
   var refusedStreams: Int = 0
+  var brokenStreams: Int = 0
   var resets: FloodBudget
   var controlFrames: FloodBudget
 
@@ -72,7 +71,7 @@ public final class HTTP2Session {
   var sendWindow: Int = ReceiveWindow.initialSize
   /// Used only with `HTTP2Limits.limitsFlight`.
   var flight: FlightWindow = .init()
-  /// Client: the last stream whose request has left the session.
+  /// The last stream that was open when the queue last left the session. For a client, its request has left.
   var lastSentStream: Int32 = 0
   var lastGoAwayIsWritten: Bool = false
 
@@ -85,6 +84,7 @@ public final class HTTP2Session {
     self.limits = limits
     self.allowsExtendedConnect = allowsExtendedConnect
     reader = FrameReader(role)
+    peer = PeerSettings(assuming: limits.streamsBeforeSettings)
     messages = MessageReader(options: options, limits: limits)
     resets = FloodBudget(burst: limits.resetBurst, perSecond: limits.resetsPerSecond)
     controlFrames = FloodBudget(burst: limits.controlFrameBurst, perSecond: limits.controlFramesPerSecond)
@@ -120,7 +120,7 @@ public final class HTTP2Session {
   /// Nothing more is to be read or written: close the transport.
   public var isFinished: Bool {
     if failure != nil { return lastGoAwayIsWritten }
-    return (shutdown == .final || peerLastStream != nil) && streams.count == 0 && queue.isEmpty
+    return (shutdown == .final || peerGoAway != nil) && streams.count == 0 && queue.isEmpty
   }
 
   /// Ends the session; the first reason stays.
@@ -135,7 +135,9 @@ public final class HTTP2Session {
     isLost = true
     lastGoAwayIsWritten = true
     guard !isBusy else { return }
-    for stream in streams.all.reversed() { close(stream, code: failure?.code ?? .internalError) }
+    let own = failure.flatMap { $0.reason == .connectionLost ? nil : HTTP2Cause.ownGoAway($0) }
+    let cause = own ?? peerGoAway.map { .goAwayOfPeer($0.code) }
+    for stream in streams.all.reversed() { close(stream, code: failure?.code ?? .internalError, cause: cause) }
     events = nil
   }
 
@@ -161,19 +163,21 @@ public final class HTTP2Session {
   }
 
   /// Takes the stream out of the session and tells its user, once.
-  func close(_ stream: HTTP2Stream, code: HTTP2Code) {
+  func close(_ stream: HTTP2Stream, code: HTTP2Code, cause: HTTP2Cause? = nil) {
     guard streams.close(stream) else { return }
     giveBack(stream)
     discardPending(of: stream)
     let isTold = stream.state.isAnnounced && !stream.state.isDetached
     stream.state.isDetached = true
-    if code == .noError, stream.state.hasEnded { resets.give(1) }
+    if code == .noError, stream.state.hasEnded { resets.give(1) } else { brokenStreams += 1 }
     if isTold {
-      let isNotProcessed = role == .client && (stream.id > lastSentStream || code == .refusedStream)
-      events?.streamClosed(
-        stream, HTTP2StreamEnd(code: code, isNotProcessed: isNotProcessed, refusal: stream.state.refusal), on: self)
+      let isRefused = code == .refusedStream && !stream.state.hasFinalHead
+      let isNotProcessed = role == .client && (stream.id > lastSentStream || isRefused)
+      let end = HTTP2StreamEnd(code: code, isNotProcessed: isNotProcessed, refusal: stream.state.refusal, cause: cause)
+      events?.streamClosed(stream, end, on: self)
     }
     stream.owner = nil
+    if shutdown == .announced, role == .client, streams.count == 0 { finishShutdown() }
   }
 
   func discardPending(of stream: HTTP2Stream) {
@@ -198,6 +202,14 @@ public final class HTTP2Session {
     guard !stream.state.hasEnded, stream.state.resetCode == nil, !isAnswered,
       let increment = stream.state.window.release(count, of: Int(limits.streamWindow))
     else { return }
+    queue.add(windowUpdate: increment, stream: stream.id)
+  }
+
+  /// Lets a client go on with an unwanted body. One that has sent all of it gets no frame, for nginx's sake.
+  func keepSwallowing(_ stream: HTTP2Stream) {
+    stream.state.isSwallowing = true
+    stream.state.movedAt = now
+    guard stream.state.resetCode == nil, let increment = stream.state.window.openIfSpent(of: streamWindowSize) else { return }
     queue.add(windowUpdate: increment, stream: stream.id)
   }
 

@@ -164,7 +164,7 @@ public struct BodyDecoder: Sendable {
   }
 
   private mutating func finishTrailers() throws(MessageError) -> Bool {
-    guard line.count <= limits.trailerBytes else { throw MessageError(.trailersTooLarge, status: 431) }
+    guard line.count <= limits.headBytes else { throw MessageError(.trailersTooLarge, status: 431) }
     let received = line
     guard try trailerScanner.end(of: received.span, from: 0, limits: limits) != nil else { return false }
     if line.count > 2 {
@@ -192,7 +192,7 @@ extension HeaderBlock {
         .trailer, .authorization, .cookie, .setCookie, .contentType, .location, .proxyAuthenticate, .proxyAuthorization,
         .requestID, .forwardedFor, .forwardedProto, .forwardedHost, .forwardedClientCert, .notProcessed, .meshSource,
         .meshService:
-        fields[i].isRemoved = true
+        fields[i].mark = .removed
       default: break
       }
     }

@@ -11,7 +11,11 @@ extension HeaderBlock {
       guard field.kind == .withUnderscore else { throw MessageError(.malformedFieldName) }
       guard allowUnderscores else { throw MessageError(.underscoreInName) }
     }
-    guard field.hasValidValue else { throw MessageError(.malformedFieldValue) }
+    var value = value
+    if field.value != .valid {
+      guard field.value == .padded else { throw MessageError(.malformedFieldValue) }
+      value = value.extracting(CheckedField.trimmedRange(of: value))
+    }
     try Self.checkConnectionSpecific(field.known, value)
     // Browsers send every cookie apart: all of them are one field, which the bytes of the head bound.
     guard fields.count < limits.fields || field.known == .cookie && mayContain(.cookie) else {
@@ -23,7 +27,7 @@ extension HeaderBlock {
     append(
       HeaderField(
         line: start..<bytes.count, nameLength: name.count, value: valueStart..<(bytes.count - 2), known: field.known,
-        hash: field.hash))
+        hash: field.hash, mark: field.isNeverIndexed ? .neverIndexed : .plain))
   }
 
   /// RFC 9113 8.2.2: what concerns one HTTP/1 connection makes an HTTP/2 message malformed.
@@ -53,22 +57,25 @@ extension HeaderBlock {
 struct CookieCrumbs: Sendable {
   private var first: Int?
   private var joined: [UInt8] = []
+  private var isNeverIndexed: Bool = false
 
   mutating func removeAll() {
     first = nil
+    isNeverIndexed = false
     joined.removeAll(keepingCapacity: true)
   }
 
   /// To be called after a cookie field was appended to `headers`.
   mutating func add(to headers: inout HeaderBlock) {
     let index = headers.fields.count - 1
+    if headers.fields[index].mark == .neverIndexed { isNeverIndexed = true }
     guard let first else {
       self.first = index
       return
     }
     if joined.isEmpty {
       joined.append(headers.bytes.span.extracting(headers.fields[first].value))
-      headers.fields[first].isRemoved = true
+      headers.fields[first].mark = .removed
     }
     joined.append(ASCII.semicolon)
     joined.append(ASCII.space)
@@ -77,8 +84,8 @@ struct CookieCrumbs: Sendable {
   }
 
   func finish(_ headers: inout HeaderBlock) {
-    guard !joined.isEmpty, let name = Self.name else { return }
-    headers.add(name, joined.span)
+    guard !joined.isEmpty, let name = Self.name, headers.add(name, joined.span) else { return }
+    if isNeverIndexed { headers.fields[headers.fields.count - 1].mark = .neverIndexed }
   }
 
   private static let name = HeaderName(.cookie)

@@ -181,7 +181,7 @@ extension HeaderBlock {
         for other in fields.indices where fields[other].hash == hash && !fields[other].isRemoved {
           if fields[other].known == .upgrade || fields[other].known == .te { continue }
           if Bytes.equalIgnoringCase(span.extracting(fields[other].name), span.extracting(token)) {
-            fields[other].isRemoved = true
+            fields[other].mark = .removed
           }
         }
       }
@@ -189,11 +189,11 @@ extension HeaderBlock {
     for index in fields.indices where !fields[index].isRemoved {
       switch fields[index].known {
       case .connection, .keepAlive, .proxyConnection, .transferEncoding, .proxyAuthenticate, .proxyAuthorization:
-        fields[index].isRemoved = true
-      case .upgrade: fields[index].isRemoved = !keepingUpgrade
+        fields[index].mark = .removed
+      case .upgrade where !keepingUpgrade: fields[index].mark = .removed
       case .te:
         let isTrailers = Bytes.equalIgnoringCase(span.extracting(fields[index].value), "trailers")
-        fields[index].isRemoved = !isTrailers
+        if !isTrailers { fields[index].mark = .removed }
       default: break
       }
     }

@@ -2,18 +2,19 @@ import Primitives
 
 /// One field line: ranges of its name and value in the block's bytes, its name's hash and known id.
 public struct HeaderField: Hashable, Sendable {
+  @usableFromInline enum Mark: UInt8, Sendable { case plain, neverIndexed, removed }
+
   var lineStart: UInt32
   var nameLength: UInt16
   public private(set) var known: KnownHeader
-  /// Removed fields keep their place; nothing reads or writes them.
-  public internal(set) var isRemoved = false
+  @usableFromInline var mark: Mark
   public let hash: UInt32
   var valueStart: UInt32
   var valueEnd: UInt32
   /// End of the line with its CRLF.
   var lineEnd: UInt32
 
-  init(line: Range<Int>, nameLength: Int, value: Range<Int>, known: KnownHeader, hash: UInt32) {
+  init(line: Range<Int>, nameLength: Int, value: Range<Int>, known: KnownHeader, hash: UInt32, mark: Mark = .plain) {
     lineStart = UInt32(truncatingIfNeeded: line.lowerBound)
     lineEnd = UInt32(truncatingIfNeeded: line.upperBound)
     self.nameLength = UInt16(truncatingIfNeeded: nameLength)
@@ -21,7 +22,11 @@ public struct HeaderField: Hashable, Sendable {
     valueEnd = UInt32(truncatingIfNeeded: value.upperBound)
     self.known = known
     self.hash = hash
+    self.mark = mark
   }
+
+  /// Removed fields keep their place; nothing reads or writes them.
+  @inlinable public var isRemoved: Bool { mark == .removed }
 
   public var name: Range<Int> { Int(lineStart)..<(Int(lineStart) + Int(nameLength)) }
   public var value: Range<Int> { Int(valueStart)..<Int(valueEnd) }
@@ -133,19 +138,19 @@ public struct HeaderBlock: Sendable {
 
   public mutating func remove(_ known: KnownHeader) {
     guard mayContain(known) else { return }
-    for i in fields.indices where fields[i].known == known { fields[i].isRemoved = true }
+    for i in fields.indices where fields[i].known == known { fields[i].mark = .removed }
   }
 
   public mutating func remove(_ name: HeaderName) {
     if name.known != .other { return remove(name.known) }
     let text = bytes
-    for i in fields.indices where matches(fields[i], name, text.span) { fields[i].isRemoved = true }
+    for i in fields.indices where matches(fields[i], name, text.span) { fields[i].mark = .removed }
   }
 
   /// Removes every field with one of these names.
   public mutating func remove(_ names: KnownHeaders) {
     guard mayContain(anyOf: names) else { return }
-    for i in fields.indices where names.contains(fields[i].known) { fields[i].isRemoved = true }
+    for i in fields.indices where names.contains(fields[i].known) { fields[i].mark = .removed }
   }
 
   /// Removes every field for which `condition` holds; it sees the lower-cased hash-free name bytes as sent.
@@ -153,7 +158,7 @@ public struct HeaderBlock: Sendable {
     let text = bytes
     let span = text.span
     for i in fields.indices where !fields[i].isRemoved {
-      if condition(fields[i], span.extracting(fields[i].name)) { fields[i].isRemoved = true }
+      if condition(fields[i], span.extracting(fields[i].name)) { fields[i].mark = .removed }
     }
   }
 

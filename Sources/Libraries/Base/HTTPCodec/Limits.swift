@@ -1,6 +1,6 @@
 /// Limits of one HTTP/1 message. Every field has its unit and the reason for its default.
 public struct MessageLimits: Hashable, Sendable {
-  /// Bytes of a head: start line, field lines and the empty line. Envoy's default of 60 KiB; over it 431.
+  /// Bytes of a head: start line, field lines and the empty line. Envoy's default of 60 KiB; over it 431. Trailers may have as many.
   public var headBytes = 60 * 1024
   /// Field lines in a head, and in trailers. Envoy's default of 100; over it 431.
   public var fields = 100
@@ -8,8 +8,6 @@ public struct MessageLimits: Hashable, Sendable {
   public var chunkLineBytes = 256
   /// Bytes of one chunk: 2^31−1, so the size never reaches the sign bit of any reader behind us.
   public var chunkBytes: UInt64 = 0x7FFF_FFFF
-  /// Bytes of a trailer section: trailers carry checksums and gRPC status.
-  public var trailerBytes = 8 * 1024
 
   public init() {}
 }

@@ -46,6 +46,8 @@ public struct MessageError: Error, Hashable, Sendable, CustomStringConvertible {
     case connectionSpecificField = "connection_specific_header"
     case authorityMismatch = "authority_and_host_differ"
     case lengthMismatch = "content_length_mismatch"
+    case tooManyInterimResponses = "too_many_interim_responses"
+    case noExtendedConnect = "no_extended_connect"
   }
 
   public init(_ reason: Reason, status: Int = 400) {

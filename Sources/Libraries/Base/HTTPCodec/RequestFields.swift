@@ -47,7 +47,7 @@ public struct RequestFields: Sendable {
       guard !sawRegularField, place < pseudo.count, pseudo[place] == nil, !value.isEmpty else {
         throw MessageError(.malformedPseudoHeader)
       }
-      guard field.hasValidValue else { throw MessageError(.malformedFieldValue) }
+      guard field.value == .valid else { throw MessageError(.malformedFieldValue) }
       return pseudo[place] = head.headers.append(value)
     }
     sawRegularField = true

@@ -116,7 +116,7 @@ public struct TrailerFields: Sendable {
     defer { trailers.removeForbiddenTrailers() }
     var size = DecodedSize()
     return try decoder.decodeSection(block) { field, name, value throws(MessageError) in
-      try size.count(name: name.count, value: value.count, limit: limits.trailerBytes)
+      try size.count(name: name.count, value: value.count, limit: limits.headBytes)
       try trailers.addDecoded(field, name: name, value: value, limits: limits, allowUnderscores: true)
     }
   }

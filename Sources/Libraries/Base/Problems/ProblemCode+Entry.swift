@@ -81,6 +81,12 @@ extension Problem.Code {
         .error, "The node refuses connections for lack of file descriptors. It is not ready while none is left for a client.",
         advice: "Raise `LimitNOFILE` in the unit. A running node follows `prlimit --pid PID --nofile=N`.",
         remedy: "raise the limit: LimitNOFILE in the unit of systemd, or prlimit for the running node")
+    case .shortOfMemory:
+      Entry(
+        .error,
+        "The node is near its limit of memory, and resets stalled streams or refuses calls. Until it does, this is a warning.",
+        advice: "Raise `memoryMegabytes` or the limit of the control group, or find the clients that do not read.",
+        remedy: "raise limits.memoryMegabytes or the control group's limit, or find the clients that do not read")
     case .proxyStalled:
       Entry(
         .notReady, "A proxy thread has not answered for 4 s.",

@@ -15,6 +15,7 @@ extension Problem {
     case diskFull = "disk_full"
     case hostSetup = "host_setup"
     case outOfFiles = "out_of_files"
+    case shortOfMemory = "short_of_memory"
     case proxyStalled = "proxy_stalled"
     case portInUse = "port_in_use"
     case compilerFailure = "compiler_failure"

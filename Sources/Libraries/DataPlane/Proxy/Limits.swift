@@ -51,13 +51,11 @@ public enum ProxyLimits {
   static let framesPerWrite = 128 * 1024
   /// Requests, with their exchanges, that an HTTP/2 connection keeps for its next streams.
   static let spareStreams = 128
-  /// Requests that wait for one HTTP/2 connection to be made; more share another.
-  static let waitingStreams = 1024
-  /// A connection to another node that was silent for so long is asked for a sign of life with its next request, which has to
-  /// come within the time below: a host that is gone without a word must not swallow requests.
-  static let silenceBeforePing: Duration = .seconds(10)
-  static let pingTime: Duration = .seconds(5)
-  /// The same for another node, also while requests wait for it.
+  /// Requests with a longer head get HTTP/2 connections apart from the others. nginx, Netty and Tomcat take 8 KiB, as each counts
+  /// them, and end the whole connection at more.
+  static let sharedHeadBytes: Int = 6 * 1024
+  /// Another node that was silent for so long while requests wait for it is asked for a sign of life, which has to come within the
+  /// time below: a host that is gone without a word must not swallow requests.
   static let silenceOfNode: Duration = .seconds(2)
   static let pingTimeOfNode: Duration = .seconds(3)
   /// The borders notice a silent line or node first.
@@ -97,8 +95,6 @@ public enum ProxyLimits {
   static let rateLimitDomains = 100
   /// Connections accepted from one listener in one turn.
   static let acceptsPerTurn = 128
-  /// Interim (1xx) responses passed on for one request; more is a flood (RFC 9112).
-  static let interimResponses = 8
   /// Idle upstream connections a worker keeps at most, where the node has descriptors enough: as many as a burst of clients needs
   /// at once, to one endpoint or to many. Closing and opening them again costs more than keeping them, some KiB each.
   static let idleUpstreams = 16_384
@@ -173,6 +169,8 @@ public enum ProxyLimits {
   /// is reset: until nothing has come for the first time, and never longer than the second (nginx, `lingering_close`).
   static let lingerPause: Duration = .seconds(5)
   static let lingerTime: Duration = .seconds(30)
+  /// Between two looks at an HTTP/2 connection that has sent its last frame. A peer that broke the rules gets no longer than this.
+  static let lingerLook: Duration = .seconds(1)
   /// A FIN so soon after the request is a half-close rather than a client that gives up, and its probe waits for the second
   /// duration: most responses come earlier, and reach a client that reads only once in one piece.
   static let promptHalfClose: Duration = .milliseconds(20)
@@ -260,6 +258,8 @@ public struct ProxyOptions: Sendable {
   public var filterLog: (@Sendable (_ line: String, _ isWarning: Bool) -> Void)?
   /// Called on a worker when a shortage of file descriptors begins.
   public var ranOutOfFiles: (@Sendable () -> Void)?
+  /// Called on a worker when the node begins to reset or refuse calls for lack of memory.
+  public var ranOutOfMemory: (@Sendable () -> Void)?
   /// Keeps a record of who called what, from which policies are made.
   public var recordsCalls = true
   /// Whether endpoints that are Unix sockets of this very process are refused: a client of those acts as the owner of the node.

@@ -387,6 +387,7 @@ public final class ProxyRuntime: Sendable {
   public func isStalled() async -> Bool { await observe { _ in true }.isEmpty }
 
   public var fileSupply: FileSupply { overload.files.supply(at: EventLoop.monotonicNow()) }
+  public var memorySupply: MemorySupply { overload.memorySupply(at: EventLoop.monotonicNow()) }
 
   private func onEachWorker(_ body: @escaping @Sendable (Worker) -> Void) async {
     _ = await collect { body($0) }

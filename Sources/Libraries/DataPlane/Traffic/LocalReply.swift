@@ -15,6 +15,8 @@ public enum ProxyError: Hashable, Sendable {
   case upstreamClosed
   /// The upstream reset the stream before its response began.
   case upstreamReset
+  /// The node ended the connection to the upstream before the response began.
+  case localReset
   /// A circuit breaker's limit was reached.
   case overflow
   case upstreamProtocolError
@@ -91,6 +93,7 @@ public struct LocalReply: Hashable, Sendable {
       self = reset(Self.text(failure), failure == .dns ? .dnsResolutionFailed : .upstreamConnectionFailure)
     case .upstreamClosed: self = reset("connection termination", .upstreamConnectionTermination)
     case .upstreamReset: self = reset("remote reset", .upstreamRemoteReset)
+    case .localReset: self = reset("local reset", .localReset)
     case .overflow:
       self = reset("overflow", .upstreamOverflow)
       isOverloaded = true

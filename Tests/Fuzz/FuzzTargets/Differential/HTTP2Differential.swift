@@ -128,8 +128,8 @@ private func judgeRefusal(
   _ story: @autoclosure () -> String
 ) {
   if !ours.resetsStream, !own.isRefused {
-    // We drop a length where it means nothing, as in trailers or a 204.
-    return promise(isInBlock || own.hasDroppedField, "nghttp2 alone refuses: \(story())")
+    // We drop a length where it means nothing, as in trailers or a 204, and the blanks at the ends of a value.
+    return promise(isInBlock || own.hasDroppedField || theirs.hasPaddedValue, "nghttp2 alone refuses: \(story())")
   }
   guard !theirs.resetsStream, let fields = theirs.fields, fields.contains(where: { $0.name == Array(":method".utf8) }) else {
     return

@@ -8,6 +8,8 @@ struct FrameOutcome {
   var endsMessage: Bool = false
   var resetsStream: Bool = false
   var endsConnection: Bool = false
+  /// nghttp2 has refused a value with a blank at an end.
+  var hasPaddedValue: Bool = false
 }
 
 /// An nghttp2 session that takes messages and never answers them.
@@ -30,8 +32,12 @@ final class ReferenceSession {
       return ReferenceSession.with(context) { $0.section.append(field) }
     }
     // Otherwise an invalid field is dropped without a word.
-    nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks) { _, _, _, _, _, _, _, _ in
-      NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue
+    nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks) { _, _, _, _, bytes, count, _, context in
+      let value = UnsafeBufferPointer(start: bytes, count: count)
+      _ = ReferenceSession.with(context) {
+        $0.outcome.hasPaddedValue = [value.first, value.last].contains { $0 == 9 || $0 == 32 }
+      }
+      return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue
     }
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) { _, _, _, data, count, context in
       ReferenceSession.with(context) { $0.outcome.body += UnsafeBufferPointer(start: data, count: count) }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// A budget that refills with time and with good behaviour.
+/// A budget that refills with time up to its burst, and with good behaviour beyond that.
 struct FloodBudget {
   private let burst: Double
   private let perSecond: Double
@@ -26,5 +26,6 @@ struct FloodBudget {
     filled = now
   }
 
-  mutating func give(_ count: Double) { tokens = min(burst, tokens + count) }
+  /// The answers to much work may all come at once, so there is no cap.
+  mutating func give(_ count: Double) { tokens += count }
 }

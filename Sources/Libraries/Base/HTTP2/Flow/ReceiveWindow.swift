@@ -21,4 +21,12 @@ struct ReceiveWindow: Sendable {
     used -= released
     return exchange(&released, with: 0)
   }
+
+  /// For bytes that are dropped. Returns a large increment once the peer has no room for a whole frame.
+  mutating func openIfSpent(of size: Int) -> Int? {
+    guard size - used < FrameHead.payloadBytesMax else { return nil }
+    let increment = 1 << 30
+    used -= increment
+    return increment
+  }
 }

@@ -10,11 +10,12 @@ enum Setting: UInt16, Sendable {
 
 /// The peer's settings that this side follows.
 struct PeerSettings: Sendable {
-  /// Until the peer has sent its settings, the least that RFC 9113 recommends.
-  private(set) var concurrentStreams: UInt32 = 100
+  private(set) var concurrentStreams: UInt32
   private(set) var streamWindow: Int = ReceiveWindow.initialSize
   private(set) var allowsExtendedConnect: Bool = false
   private var hasArrived: Bool = false
+
+  init(assuming concurrentStreams: UInt32) { self.concurrentStreams = concurrentStreams }
 
   /// Takes the payload of a SETTINGS frame, and calls `limitTable` with each size of the HPACK table in it.
   mutating func apply(_ payload: Span<UInt8>, on role: HTTP2Role, limitTable: (Int) -> Void) throws(HTTP2Error) {

@@ -1,4 +1,5 @@
 import HTTPCodec
+import Primitives
 
 /// One stream of a session: the heads that arrived on it, what waits to be sent on it, and its user's own object.
 ///
@@ -17,11 +18,16 @@ public final class HTTP2Stream {
     var method: HTTPMethod = .get
     /// Server: an extended CONNECT, to be answered 200 where HTTP/1 says 101.
     var isExtendedConnect: Bool = false
+    /// Server: when the request arrived.
+    var openedAt: Instant = .zero
+    var movedAt: Instant = .zero
 
     // The peer's message.
     var hasFinalHead: Bool = false
     var hasEnded: Bool = false
+    var isSwallowing: Bool = false
     var refusal: MessageError?
+    var interims: InterimBudget = .init()
     /// The bytes that the body still lacks, if its length was announced.
     var bodyBytesLeft: UInt64?
     var window: ReceiveWindow = .init()
@@ -80,6 +86,12 @@ public final class HTTP2Stream {
 
   /// Bytes written to the stream and not yet framed: the peer's window, or the connection, does not take them.
   public var pending: Int { sendBuffer.count - state.sendStart }
+
+  /// Server: the whole response has left, and the rest of the request is being dropped.
+  public var isSwallowing: Bool { state.isSwallowing }
+
+  /// When a DATA frame was last sent or swallowed.
+  public var movedAt: Instant { state.movedAt }
 
   /// Frees the send buffer if it is empty: for streams that stay open and are seldom written to.
   public func releaseSendBuffer() {

@@ -10,11 +10,20 @@ public struct CheckedField: Sendable {
     var isPseudo: Bool { rawValue < Self.regular.rawValue }
   }
 
+  enum Value: UInt8, Sendable {
+    case valid
+    /// RFC 9113 forbids blanks at either end, but gRPC's libraries send them, and HTTP/1 ignores them.
+    case padded
+    /// It has a control byte.
+    case invalid
+  }
+
   private(set) var hash: UInt32 = 0
   private(set) var known: KnownHeader = .other
   private(set) var kind: Kind
-  /// The value has no control byte, and no blank at either end.
-  private(set) var hasValidValue: Bool = false
+  private(set) var value: Value = .invalid
+  /// The sender has marked it as a secret, which no table may hold (RFC 7541 7.1.3).
+  var isNeverIndexed: Bool = false
 
   init(_ kind: Kind) {
     self.kind = kind
@@ -47,8 +56,22 @@ public struct CheckedField: Sendable {
   }
 
   mutating func check(value: Span<UInt8>) {
-    hasValidValue =
-      value.isEmpty || HeaderBlock.isFieldValue(value) && !Self.isBlank(value[0]) && !Self.isBlank(value[value.count - 1])
+    if value.isEmpty {
+      self.value = .valid
+    } else if !HeaderBlock.isFieldValue(value) {
+      self.value = .invalid
+    } else {
+      self.value = Self.isBlank(value[0]) || Self.isBlank(value[value.count - 1]) ? .padded : .valid
+    }
+  }
+
+  /// The part of a value between the blanks at its ends.
+  static func trimmedRange(of value: Span<UInt8>) -> Range<Int> {
+    var start = 0
+    var end = value.count
+    while start < end, isBlank(value[start]) { start += 1 }
+    while start < end, isBlank(value[end - 1]) { end -= 1 }
+    return start..<end
   }
 
   private static func pseudoKind(of name: Span<UInt8>) -> Kind {

@@ -48,6 +48,7 @@ public struct HPACKDecoder: Sendable {
   private mutating func readLiteral(
     in block: Span<UInt8>, _ position: inout Int, isIndexed: Bool, _ take: (CheckedField, Span<UInt8>, Span<UInt8>) -> Void
   ) throws(HPACKError) {
+    let isNeverIndexed = !isIndexed && block[position] >= 0x10
     let index = try Self.integer(in: block, &position, prefix: isIndexed ? 0x3F : 0x0F)
     if index > 0, !isIndexed, position < block.count, block[position] < 0x80 {
       // The usual form of a value that differs in each message needs no copy.
@@ -55,6 +56,7 @@ public struct HPACKDecoder: Sendable {
       return try withEntry(index) { field, name, _ in
         var field = field
         field.check(value: value)
+        field.isNeverIndexed = isNeverIndexed
         take(field, name, value)
       }
     }
@@ -75,6 +77,7 @@ public struct HPACKDecoder: Sendable {
     let name = text.span.extracting(first: nameCount)
     let value = text.span.extracting(droppingFirst: nameCount)
     field.check(value: value)
+    field.isNeverIndexed = isNeverIndexed
     take(field, name, value)
     if isIndexed { table.insert(field, name: name, value: value) }
     literal = text

@@ -3,10 +3,12 @@ import Primitives
 /// Encodes the header blocks that one connection sends (RFC 7541).
 ///
 /// A field enters the table when it is sent for the second time, so that values which never repeat do not evict useful ones.
-/// Strings are sent without Huffman coding: it would cost both sides more than the bytes that it saves.
+/// Only long strings get Huffman coding: it costs both sides more than the bytes that it saves.
 public struct HPACKEncoder: Sendable {
   /// nghttp2, and so most peers, end the whole connection at a longer string.
   static let stringBytesMax: Int = 65_536
+  /// nginx limits a field by its bytes as they are sent, to 8 KiB and formerly to 4, and ends the connection at a longer one.
+  private static let plainBytesMax: Int = 4000
   /// What a field takes beyond its line in a `HeaderBlock`, and what all pseudo-fields take beyond their values.
   private static let fieldOverhead: Int = 8
   private static let sectionOverhead: Int = 96
@@ -122,14 +124,15 @@ public struct HPACKEncoder: Sendable {
   /// Nil for a field that is not sent (RFC 9113 8.2.2).
   @inline(__always) private static func indexing(of field: HeaderField, in bytes: Span<UInt8>) -> Indexing? {
     if field.isRemoved { return nil }
+    let usual: Indexing = field.mark == .neverIndexed ? .never : .ifRepeated
     switch field.known {
     case .host, .connection, .keepAlive, .proxyConnection, .transferEncoding, .upgrade: return nil
-    case .te: return Bytes.equalIgnoringCase(bytes.extracting(field.value), "trailers") ? .ifRepeated : nil
+    case .te: return Bytes.equalIgnoringCase(bytes.extracting(field.value), "trailers") ? usual : nil
     case .authorization, .proxyAuthorization: return .never
     // A short cookie is easy to guess.
-    case .cookie: return field.value.count < 20 ? .never : .ifRepeated
-    case .requestID, .traceparent, .grpcTimeout, .location, .setCookie: return .without
-    default: return .ifRepeated
+    case .cookie: return field.value.count < 20 ? .never : usual
+    case .requestID, .traceparent, .grpcTimeout, .location, .setCookie: return usual == .never ? .never : .without
+    default: return usual
     }
   }
 
@@ -227,7 +230,7 @@ public struct HPACKEncoder: Sendable {
   }
 
   private static func write(string: Span<UInt8>, to output: inout ByteCursor) {
-    if string.count > stringBytesMax, case let count = HuffmanCode.encodedCount(of: string), count < string.count {
+    if string.count > plainBytesMax, case let count = HuffmanCode.encodedCount(of: string), count < string.count {
       write(count, prefix: 0x7F, pattern: 0x80, to: &output)
       return HuffmanCode.shared.encode(string, to: &output)
     }

@@ -12,7 +12,7 @@ public enum CallOutcome: Hashable, Sendable {
 
   public enum Failure: Hashable, Sendable {
     case injected, missingDestination, noEndpoint, overflow, timeout, connect, closed, reset, dns, overload, invalidResponse,
-      noRoute
+      noRoute, endedByNode
     /// After the head of the response.
     case brokenOff, stalled
     case status(UInt16)
@@ -38,6 +38,8 @@ public enum CallOutcome: Hashable, Sendable {
       self = .failed(Self.cause(in: flags) ?? .grpcStatus(grpcStatus))
     } else if !flags.isDisjoint(with: [.upstreamConnectionTermination, .upstreamRemoteReset, .upstreamProtocolError]) {
       self = .failed(.brokenOff)
+    } else if !flags.isDisjoint(with: [.localReset, .overloadManager]) {
+      self = .failed(Self.cause(in: flags) ?? .endedByNode)
     } else if !flags.isDisjoint(with: [.upstreamRequestTimeout, .streamIdleTimeout]), status != 408, status != 101 {
       self = .failed(.stalled)
     } else if status == 401 || status == 403 || status == 429 || !flags.isDisjoint(with: [.noRouteFound, .rateLimited]) {
@@ -78,6 +80,7 @@ public enum CallOutcome: Hashable, Sendable {
     (.upstreamOverflow, .overflow), (.upstreamRequestTimeout, .timeout), (.dnsResolutionFailed, .dns),
     (.upstreamConnectionFailure, .connect), (.upstreamConnectionTermination, .closed), (.upstreamRemoteReset, .reset),
     (.overloadManager, .overload), (.upstreamProtocolError, .invalidResponse), (.noRouteFound, .noRoute),
+    (.localReset, .endedByNode),
   ]
 }
 

@@ -32,6 +32,8 @@ public struct RefusedCall: Hashable, Sendable, Codable {
     public static let noRoute = Reason(rawValue: "no_route")
     public static let registryOnly = Reason(rawValue: "registry_only")
     public static let protocolError = Reason(rawValue: "protocol_error")
+    /// An HTTP/2 connection has gone beyond a budget for resets or for frames without work.
+    public static let flood = Reason(rawValue: "flood")
     public static let rateLimited = Reason(rawValue: "rate_limited")
     /// A filter has answered with an error, or closed the stream.
     public static let filterDenied = Reason(rawValue: "filter_denied")

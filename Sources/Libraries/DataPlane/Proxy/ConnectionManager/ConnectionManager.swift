@@ -101,7 +101,7 @@ final class ConnectionManager: Sendable {
 
   /// A connection between nodes keeps its own windows and number of streams.
   func http2Limits(isMesh: Bool) -> HTTP2Limits {
-    var http2 = isMesh ? HTTP2Limits.mesh : HTTP2Limits()
+    var http2 = isMesh ? HTTP2Limits.mesh : .downstream
     let usual = MessageLimits()
     let bytes = limits.headBytes - usual.headBytes
     let fields = limits.fields - usual.fields

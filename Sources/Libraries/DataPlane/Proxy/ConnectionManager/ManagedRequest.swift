@@ -185,9 +185,7 @@ final class ManagedRequest: TimerHandler {
     } else if !exchange.makeWayForReply() {
       exchange.info.flags.insert(.durationTimeout)
       exchange.info.details = "max_duration_timeout"
-      exchange.dropUpstream()
-      exchange.finish()
-      exchange.client?.abort()
+      exchange.cutLateResponse()
     } else {
       let text = "downstream duration timeout"
       exchange.reply(

@@ -1,3 +1,4 @@
+import HTTP2
 import HTTPCodec
 import Primitives
 
@@ -37,7 +38,12 @@ protocol Downstream: AnyObject {
   /// The exchange is over and its answer whole. `keepAlive` is false when the connection cannot serve another.
   func exchangeEnded(keepAlive: Bool)
   /// Ends an answer under way: what was written of it goes out, and it is seen as cut, never as complete.
-  func abort()
+  /// An HTTP/2 client is told the code.
+  func abort(_ code: HTTP2Code)
+}
+
+extension Downstream {
+  func abort() { abort(.internalError) }
 }
 
 /// A step in the body of a message.
@@ -60,6 +66,7 @@ protocol ClientConnection: AnyObject {
   /// Requests that have begun and are not answered whole.
   var requestsUnderWay: Int { get }
   var exchanges: [Exchange] { get }
+  var backlogs: [Backlog] { get }
   /// It carries datagrams.
   var isFlow: Bool { get }
   /// The listener goes: what is under way is finished, and the client told to connect elsewhere.

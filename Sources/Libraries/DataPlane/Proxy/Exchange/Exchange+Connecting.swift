@@ -107,6 +107,7 @@ extension Exchange {
     key.allowsReuse = http2 || !head.wantsUpgrade
     attempt.isMesh = key.security == .mesh
     if http2 {
+      if head.headers.bytes.count > ProxyLimits.sharedHeadBytes, !attempt.isMesh { key.isForLongHeads = true }
       guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
       begin(on: place)
       return true

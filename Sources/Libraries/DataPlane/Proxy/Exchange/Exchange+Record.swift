@@ -159,7 +159,8 @@ extension Exchange: AccessLogTexts {
     case .method: out.append(bytes.span.extracting(head.methodName))
     case .originalPath: out.append(bytes.span.extracting(original.target ?? head.target))
     case .responseCodeDetails: out.append(contentsOf: info.details.utf8)
-    case .connectionTerminationDetails: break
+    case .connectionTerminationDetails:
+      if let cause = info.downstreamCause { out.append(contentsOf: Interruption(cause, at: .client).token.utf8) }
     case .upstreamTransportFailureReason: out.append(contentsOf: info.transportFailure.utf8)
     case .forwardedFor: append(.forwardedFor, bytes, to: &out)
     case .userAgent: append(.userAgent, bytes, to: &out)

@@ -1,10 +1,11 @@
+import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
 import Traffic
 
-// How an exchange ends: the upstream's answer, another try, the proxy's own answer, or a client that went away.
+// The upstream's answer, or another try.
 extension Exchange: UpstreamObserver {
   func upstreamConnected(_ upstream: any Upstream) {
     guard phase == .connecting, attempt.upstream === upstream else { return }
@@ -187,7 +188,6 @@ extension Exchange: UpstreamObserver {
   func upstreamFailed(_ failure: UpstreamFailure) {
     attempt.upstream = nil
     attempt.isReady = false
-    info.isNodeLost = failure.isNodeLost
     if failure.isSilent, attempt.isCounted, let ticket = attempt.ticket {
       routing.clusterState?.balancer.report(.connectFailed, ticket, now: now)
     }
@@ -197,16 +197,14 @@ extension Exchange: UpstreamObserver {
       attemptFailed(failure)
     case .sending: attemptFailed(failure)
     case .responding:
-      if makeWayForReply() { return reply(failure.error) }
+      note(failure)
+      if makeWayForReply() { return reply(localReply(for: failure)) }
       if managed?.gatewayResponse?.isReplaced == true { return endResponse(trailers: nil) }
-      // Part of the answer is out: it must be seen as cut.
       if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
-      let isReset = failure.reason == .reset
-      info.flags.insert(isReset ? .upstreamRemoteReset : .upstreamConnectionTermination)
-      info.details =
-        "upstream_reset_after_response_started{\(isReset ? "remote_reset" : "connection_termination")}"
-      cutResponse()
-    case .tunnel: cutResponse()
+      cutResponse(for: failure)
+    case .tunnel:
+      note(failure)
+      cutResponse(with: failure.cause?.codeForClient ?? .internalError)
     case .idle, .deciding: break
     }
   }
@@ -214,6 +212,7 @@ extension Exchange: UpstreamObserver {
   /// The current try came to nothing before a response.
   func attemptFailed(_ failure: UpstreamFailure) {
     attempt.isReady = false
+    note(failure)
     guard let outcome = failure.outcome else {
       // The endpoint is not to blame.
       if failure.reason == .malformed(.unfitForHPACK), !failure.isSent { return reply(.headersTooLarge) }
@@ -228,15 +227,12 @@ extension Exchange: UpstreamObserver {
         routing.clusterState?.balancer.report(.connectFailed, ticket, now: now)
       }
       if why != .outOfFiles { countForRelease(status: 0) }
-      info.transportFailure = Self.text(why)
       info.tlsFault = if case .tls(let fault, _) = why { fault } else { nil }
     } else if outcome != .notProcessed, decision != .reconnect {
       settleAttempt(status: 0)
     }
     if !isHopeless(failure), carryOut(decision, for: input) { return }
-    // Only another node may be told to go elsewhere; a client hears of a reset.
-    let isOurs = failure.reason == .notProcessed && peers.inbound == nil
-    var answer = ProxyReply(isOurs ? .upstreamReset : failure.error, isRetried: retries.attempts > 1)
+    var answer = localReply(for: failure)
     // The application has not seen the request, so it is safe elsewhere.
     if peers.inbound != nil, caller.peer != nil, !caller.isInner, !failure.isSent {
       answer.fields.append((Names.notProcessed, Names.yes))
@@ -244,16 +240,24 @@ extension Exchange: UpstreamObserver {
     reply(answer)
   }
 
-  private static func text(_ failure: ProxyError.ConnectFailure) -> String {
-    switch failure {
-    case .refused: "delayed_connect_error:_Connection_refused"
-    case .timedOut: "connection_timeout"
-    case .unreachable: "delayed_connect_error:_No_route_to_host"
-    case .outOfFiles: "Too_many_open_files"
-    case .tls(_, let why): "TLS_error:_\(why.replacing(" ", with: "_"))"
-    case .dns: "dns_resolution_failure"
-    case .notGranted(let right): "needs_\(right)"
+  private func note(_ failure: UpstreamFailure) {
+    info.isNodeLost = failure.isNodeLost
+    info.lacksExtendedConnect = failure == .noExtendedConnect
+    info.upstreamCause = failure.cause
+    info.transportFailure = failure.transportFailure
+  }
+
+  private func localReply(for failure: UpstreamFailure) -> ProxyReply {
+    // Only another node may be told to go elsewhere; a client hears of a reset.
+    let isOurs = failure.reason == .notProcessed && peers.inbound == nil
+    var reply = ProxyReply(isOurs ? .upstreamReset : failure.error, isRetried: retries.attempts > 1)
+    guard let cause = failure.cause, !reply.answer.body.isEmpty else { return reply }
+    reply.answer.body += ", transport failure reason: \(Interruption(cause, at: .server).text)"
+    if isGRPC, case .resetByPeer(let code) = cause {
+      let isPastDeadline = callersTimeLimit.map { now - info.began >= $0 } ?? false
+      reply.answer.grpcStatus = GRPCStatus.meant(byReset: code, isPastDeadline: isPastDeadline)
     }
+    return reply
   }
 
   func attemptTimedOut() {
@@ -380,58 +384,5 @@ extension Exchange: UpstreamObserver {
   func stopWaiting() {
     attempt.queue?.remove(self)
     pipeline?.cancel()
-  }
-
-  func timedOut(_ error: ProxyError) {
-    let wasAnswered = phase == .responding
-    guard makeWayForReply() else {
-      info.flags.insert(.upstreamRequestTimeout)
-      info.details = "response_timeout"
-      return cutResponse()
-    }
-    dropUpstream()
-    if !wasAnswered { settleAttempt(status: 0) }
-    var answer = LocalReply(error)
-    if grpc?.isCallersDeadline == true { answer.grpcStatus = GRPCStatus.deadlineExceeded }
-    reply(ProxyReply(answer))
-  }
-
-  private func cutResponse() {
-    dropUpstream()
-    finish()
-    client?.abort()
-  }
-
-  /// Nothing moved for too long.
-  func streamIdle() {
-    // A caller that leaves in the middle of its upload, all of which the server has taken, has not waited for it.
-    let isUploading = phase == .sending && !body.hasEnded && !isGRPC && attempt.upstream?.pendingOutput == 0
-    if phase == .connecting || phase == .sending, !isUploading { countForRelease(status: 0) }
-    guard makeWayForReply() else {
-      info.flags.insert(.streamIdleTimeout)
-      return cutResponse()
-    }
-    dropUpstream()
-    var answer = ProxyReply(.streamIdle, closes: true)
-    // As in Envoy, a client that has sent everything is not to blame. The node's own limit has always answered 408.
-    if manager.isPatched, body.hasEnded { answer.answer.status = 504 }
-    reply(answer)
-  }
-
-  /// The client went away: what works for it stops, and its place is free.
-  func clientGone() {
-    guard phase != .idle else { return }
-    if let tunnel { return tunnel.gone() }
-    // A canary that hangs fails in no other way where callers have timeouts of their own.
-    if phase == .connecting || phase == .sending { countForRelease(status: 0) }
-    if phase == .responding { noteLeavingResponse() }
-    if timers.isWaitingForEndpoint { info.flags.insert(.noHealthyUpstream) }
-    dropUpstream()
-    if phase != .tunnel {
-      info.flags.insert(.downstreamConnectionTermination)
-      info.details = phase == .responding ? info.details : "downstream_remote_disconnect"
-      if phase != .responding { info.status = 0 }
-    }
-    finish()
   }
 }

@@ -1,3 +1,4 @@
+import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
@@ -185,6 +186,9 @@ extension Exchange {
     var tlsFault: TLSFault?
     /// Of the latest attempt that failed.
     var isNodeLost: Bool = false
+    var lacksExtendedConnect: Bool = false
+    var upstreamCause: HTTP2Cause?
+    var downstreamCause: HTTP2Cause?
     var requestBodyBytes: UInt64 = 0
     var responseBodyBytes: UInt64 = 0
     var responseHeadBytes: UInt64 = 0

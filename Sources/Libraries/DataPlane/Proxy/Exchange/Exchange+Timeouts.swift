@@ -10,10 +10,13 @@ extension Exchange {
   /// Nothing of the request is still to come. What follows a wish for another protocol is no part of it.
   private var requestHasEnded: Bool { body.hasEnded || head.wantsUpgrade }
 
+  var callersTimeLimit: Duration? {
+    head.headers.value(.grpcTimeout).flatMap { RequestTimeouts.grpcTimeout(head.headers.copy($0).span) }
+  }
+
   /// Takes the route's limit, capped by a gRPC caller's own. An injected delay is over by now and does not count.
   func limitTime() {
-    let caller = isGRPC ? head.headers.value(.grpcTimeout) : nil
-    let callerLimit = caller.flatMap { RequestTimeouts.grpcTimeout(head.headers.copy($0).span) }
+    let callerLimit = isGRPC ? callersTimeLimit : nil
     let limit = routing.overrides?.timeout ?? routing.facts.timeout
     guard let total = RequestTimeouts.total(route: limit, caller: callerLimit) else { return }
     grpc?.isCallersDeadline = total == callerLimit

@@ -6,6 +6,8 @@ struct GRPCMessageCounter {
   private var length: UInt32 = 0
   private var left: UInt32 = 0
 
+  var isBetweenMessages: Bool { prefixBytes == 0 && left == 0 }
+
   mutating func pass(_ bytes: UnsafeBufferPointer<UInt8>) {
     var at = 0
     while at < bytes.count {

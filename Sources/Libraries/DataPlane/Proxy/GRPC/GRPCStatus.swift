@@ -1,3 +1,4 @@
+import HTTP2
 import HTTPCodec
 import Primitives
 
@@ -20,6 +21,17 @@ enum GRPCStatus {
     case 14: 503
     case 16: 401
     default: 500
+    }
+  }
+
+  /// The status that a server means by resetting a call before its response (gRPC over HTTP/2, "Errors"). Nil for the other
+  /// codes, which become UNAVAILABLE as in Envoy.
+  static func meant(byReset code: HTTP2Code, isPastDeadline: Bool) -> UInt8? {
+    switch code {
+    case .cancel: isPastDeadline ? deadlineExceeded : 1
+    case .inadequateSecurity: 7
+    case .enhanceYourCalm: 8
+    default: nil
     }
   }
 

@@ -1,3 +1,4 @@
+import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
@@ -32,7 +33,7 @@ extension HTTP1Downstream: Downstream {
   var requestIsComplete: Bool { decoder.isComplete }
 
   func interim(_ head: borrowing ResponseHead) {
-    writer.write(interim: head, into: &output.bytes)
+    if output.pending < ProxyLimits.outputHighWater { writer.write(interim: head, into: &output.bytes) }
   }
 
   func respond(_ head: borrowing ResponseHead, closing: Bool) -> Int {
@@ -75,7 +76,7 @@ extension HTTP1Downstream: Downstream {
     }
   }
 
-  func abort() {
+  func abort(_ code: HTTP2Code) {
     // What there is of an answer still goes out, as its framing shows that it is cut; but no client gets more time for that.
     if phase == .exchange, worker.loop.now < deadline, !writer.endsWithConnection { return exchangeEnded(keepAlive: false) }
     wasAborted = true

@@ -94,6 +94,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   // MARK: Events
 
   func ready(_ readiness: Readiness) {
+    // The client has reset the connection, and may have sent its unread request elsewhere since.
+    if readiness.contains(.error), phase == .head { return close() }
     if readiness.contains(.readable) { canRead = true }
     if readiness.contains(.hangup) { peer = .gone } else if readiness.contains(.peerClosed), !peerClosed { peer = .halfClosed }
     if readiness.contains(.writable) { writeNow() }
@@ -459,6 +461,18 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   var exchanges: [Exchange] { exchange.map { [$0] } ?? [] }
 
   // MARK: Memory
+
+  var backlogs: [Backlog] {
+    guard output.pending > ProxyLimits.outputLowWater, phase == .exchange || phase == .tunnel, deadline != .distantFuture else {
+      return []
+    }
+    let backlog = Backlog(standstill: timeWithoutProgress - (deadline - worker.loop.now)) { [self] in
+      exchange?.dropForMemory()
+      wasAborted = true
+      close()
+    }
+    return [backlog]
+  }
 
   private func releaseInput() {
     if let buffer = input.take() { worker.readBuffers.give(buffer) }

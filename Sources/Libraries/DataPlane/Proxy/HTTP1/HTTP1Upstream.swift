@@ -28,7 +28,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   /// The exchange waits for room; it is told once there is some.
   private var isCongested = false
   private var isFlushDeferred = false
-  private var interims = 0
+  private var interims: InterimBudget = .init()
   private var canRead = true
   private var peerClosed = false
   private var isReading = false
@@ -94,7 +94,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     hasReceived = false
     requestIsWhole = false
     decoder = nil
-    interims = 0
+    interims = InterimBudget()
     isPaused = false
     isCongested = false
     phase = .busy
@@ -329,8 +329,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     guard let used else { return needMore(input) }
     input.consume(used)
     if head.isInterim {
-      interims += 1
-      guard interims <= ProxyLimits.interimResponses else { throw MessageError(.extraBytes, status: 502) }
+      try interims.take(at: worker.loop.now)
       observer?.upstreamInterim(&head)
       return true
     }

@@ -4,19 +4,24 @@ import Primitives
 
 /// Moves the bytes of one HTTP/2 session over one connection: what comes goes in at once, what the session has to say goes
 /// out once a turn, so that frames of many streams share a write and a TLS record.
-final class HTTP2Carrier: EventHandler, TurnHandler {
+final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   let session: HTTP2Session
   private let worker: Worker
   private var stream: ByteStream
-  /// Held until the connection is closed.
+  /// Held until the session is over.
   private var owner: (any HTTP2CarrierOwner)?
+  /// Called once the socket is closed, which may be long after the session's end.
+  var whenClosed: (() -> Void)?
   private var registration: Registration?
   private var output = OutputBuffer()
   private var backlog: SendBacklog
   private var canRead = true
   private var peerClosed = false
   private var isTurnAsked = false
+  /// The session is over. The socket may still linger.
   private(set) var isClosed = false
+  private var linger: Linger?
+  private var lingerTimer: TimerToken = .none
 
   /// - Parameter isMesh: the calls of many clients share the connection.
   init(_ stream: consuming ByteStream, _ session: HTTP2Session, for owner: any HTTP2CarrierOwner, isMesh: Bool, worker: Worker)
@@ -41,7 +46,12 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   // MARK: Reading
 
   func ready(_ readiness: Readiness) {
-    if !readiness.isDisjoint(with: [.peerClosed, .hangup, .error]) { peerClosed = true }
+    if isClosed { return swallow() }
+    if !readiness.isDisjoint(with: [.peerClosed, .hangup, .error]) {
+      peerClosed = true
+      // The client has reset the connection, and may have sent its unread requests elsewhere since.
+      if readiness.contains(.error), session.role == .server { session.finishShutdown() }
+    }
     if readiness.contains(.writable), !output.isEmpty || backlog.isWaiting { write() }
     if readiness.contains(.readable) {
       canRead = true
@@ -52,7 +62,6 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   /// Bytes that were read before the connection was known to be HTTP/2.
   func receive(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard let owner, !bytes.isEmpty else { return }
-    session.withholdsConnectionWindow = worker.overload.level > .normal
     do throws(HTTP2Error) {
       try session.receive(bytes, now: worker.loop.now)
     } catch {
@@ -101,6 +110,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
 
   func turnEnded() {
     isTurnAsked = false
+    if isClosed { return swallow() }
     if canRead { read() }
     write()
   }
@@ -115,7 +125,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
         writes += 1
         let room = backlog.room(in: stream.descriptor)
         guard room > 0 else { return }
-        if session.limits.limitsFlight { session.advance(to: worker.loop.now) }
+        session.advance(to: worker.loop.now)
         session.send(into: &output.bytes, upTo: min(room, ProxyLimits.framesPerWrite))
         if isClosed { return }
         backlog.wrote(output.pending)
@@ -132,7 +142,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
         return lost(.reset)
       }
     }
-    if session.isFinished { lost(.finished) }
+    if session.isFinished { finish() }
   }
 
   // MARK: The end
@@ -143,20 +153,59 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
     owner.carrier(self, lost: reason)
   }
 
+  /// The last frame is in the kernel. The socket stays until the peer has read it.
+  private func finish() {
+    guard !peerClosed, let owner = owner.take() else { return lost(.finished) }
+    isClosed = true
+    let isOrderly = session.failure == nil
+    let stallLimit = isOrderly ? worker.state.options.stalledTimeout : ProxyLimits.lingerLook
+    // At the end of the connection, Node.js discards what its application has not read of a response.
+    linger = Linger(stallLimit: stallLimit, delaysEnd: isOrderly && session.role == .server, at: worker.loop.now)
+    owner.carrier(self, lost: .finished)
+    lookAtLinger()
+    swallow()
+  }
+
+  /// Drops what a lingering socket has received, without decrypting it.
+  private func swallow() {
+    guard linger != nil else { return }
+    for _ in 0..<ProxyLimits.readsPerTurn {
+      switch Socket.receive(stream.descriptor, into: worker.relayScratch) {
+      case .bytes: linger?.hear(at: worker.loop.now)
+      case .wouldBlock: return
+      case .endOfStream, .failed: return close()
+      }
+    }
+    if !exchange(&isTurnAsked, with: true) { worker.loop.atEndOfTurn(self) }
+  }
+
+  func timerFired(_ token: TimerToken) { lookAtLinger() }
+
+  private func lookAtLinger() {
+    guard linger != nil else { return }
+    let unacknowledged = SocketMemory.unacknowledgedBytes(of: stream.descriptor)
+    let step = linger?.look(at: worker.loop.now, unacknowledgedBytes: unacknowledged)
+    if step == .close { return close() }
+    if step == .endWriting { stream.shutdownWrite() }
+    lingerTimer = worker.loop.schedule(after: ProxyLimits.lingerLook, self)
+  }
+
   /// Like `close`, but the kernel drops what the peer has not taken, which it would otherwise deliver for minutes.
   func reset() {
     if !isClosed { stream.resetOnClose() }
     close()
   }
 
-  /// Ends the connection. The owner is not told.
+  /// Closes the socket at once. The owner is not told.
   func close() {
-    guard !isClosed else { return }
     isClosed = true
     if let registration { worker.loop.deregister(registration) }
     registration = nil
-    stream.close()
+    worker.loop.cancel(lingerTimer)
+    stream.close(orderly: linger == nil)
+    linger = nil
     owner = nil
+    whenClosed.take()?()
   }
 }
 
@@ -173,7 +222,7 @@ enum HTTP2CarrierEnd: Equatable {
 protocol HTTP2CarrierOwner: AnyObject {
   /// All bytes of one read were taken.
   func carrierReceived(_ carrier: HTTP2Carrier)
-  /// The connection is gone; `session.connectionLost` is still to be called.
+  /// The session is over; `session.connectionLost` is still to be called.
   func carrier(_ carrier: HTTP2Carrier, lost reason: HTTP2CarrierEnd)
   /// The peer broke the protocol; the GOAWAY goes out at the end of the turn.
   func carrier(_ carrier: HTTP2Carrier, failed error: HTTP2Error)

@@ -43,7 +43,7 @@ final class HTTP2Downstream: Downstream {
   }
 
   func refuse(_ stream: HTTP2Stream, _ error: MessageError) {
-    take(stream, ends: true)
+    take(stream, ends: false)
     exchange.refuse(error, since: connection.worker.loop.now)
   }
 
@@ -82,9 +82,10 @@ final class HTTP2Downstream: Downstream {
   }
 
   /// The stream is gone; told before the exchange is over, it means that the client gave up.
-  func closed() {
+  func closed(_ end: HTTP2StreamEnd) {
+    if end.code == .noError, hasEnded { exchange.tunnel?.takeAllThatCame() }
     release()
-    exchange.clientGone()
+    exchange.clientGone(end.cause)
   }
 
   private func release() {
@@ -159,16 +160,42 @@ final class HTTP2Downstream: Downstream {
 
   func takeTimeouts(of manager: ConnectionManager) { connection.takeTimeouts(of: manager) }
 
-  /// The end of the stream follows what was written; if the request is not complete by then, the session says that the
-  /// rest is not wanted.
-  func exchangeEnded(keepAlive: Bool) { flush() }
+  /// The end of the stream follows what was written. If the request is not complete by then, the session swallows the rest.
+  func exchangeEnded(keepAlive: Bool) {
+    if !hasEnded {
+      movedAt = connection.worker.loop.now
+      connection.look(within: ProxyLimits.lingerPause)
+    }
+    flush()
+  }
+
+  /// The exchange is over, and the client has yet to end its request.
+  var isAnsweredEarly: Bool { exchange.phase == .idle && !hasEnded }
+
+  /// The client has paused for too long since the response, or has gone on for too long, as for HTTP/1.
+  func hasSwallowedEnough(at now: Instant) -> Bool {
+    guard let stream, stream.isSwallowing else { return false }
+    return now - stream.movedAt >= ProxyLimits.lingerPause || now - movedAt >= ProxyLimits.lingerTime
+  }
+
+  var backlog: Backlog? {
+    guard let stream, max(stream.pending, waitingCount) > ProxyLimits.outputLowWater else { return nil }
+    return Backlog(standstill: connection.worker.loop.now - max(movedAt, stream.movedAt)) { [self] in
+      guard self.stream === stream else { return }
+      release()
+      session.reset(stream, .enhanceYourCalm)
+      exchange.dropForMemory()
+      connection.streamEnded(self)
+      flush()
+    }
+  }
 
   func drainConnection() { connection.drain() }
 
-  func abort() {
+  func abort(_ code: HTTP2Code) {
     guard let stream else { return }
     release()
-    session.cut(stream, .internalError)
+    session.cut(stream, code)
     connection.streamEnded(self)
     flush()
   }

@@ -25,13 +25,17 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     caller.isHTTP2 = true
     manager = worker.state.manager(of: caller)
     let options = worker.state.requestOptions(at: caller.port, by: manager)
-    var limits: HTTP2Limits = manager.http2Limits(isMesh: caller.port.isMeshInbound)
+    session = HTTP2Session(.server, limits: Self.limits(for: caller, by: manager), options: options)
+    idleSince = worker.loop.now
+  }
+
+  private static func limits(for caller: DownstreamConnectionInfo, by manager: ConnectionManager) -> HTTP2Limits {
+    var limits = manager.http2Limits(isMesh: caller.port.isMeshInbound)
     if caller.peer?.isForeign == true {
       limits.streamWindow = ProxyLimits.streamWindowOfSite
       limits.limitsFlight = true
     }
-    session = HTTP2Session(.server, limits: limits, options: options)
-    idleSince = worker.loop.now
+    return limits
   }
 
   /// Takes over a connection on which the client speaks HTTP/2; `received` are its first bytes, the preface included.
@@ -39,6 +43,10 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     session.events = self
     let carrier = HTTP2Carrier(stream, session, for: self, isMesh: caller.port.isMeshInbound, worker: worker)
     self.carrier = carrier
+    carrier.whenClosed = { [self] in
+      self.carrier = nil
+      worker.remove(self)
+    }
     do throws(SystemError) {
       try carrier.open()
     } catch {
@@ -56,6 +64,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
 
   var requestsUnderWay: Int { requests.count }
   var exchanges: [Exchange] { requests.map(\.exchange) }
+  var backlogs: [Backlog] { requests.compactMap(\.backlog) }
 
   func process() { flush() }
   func flush() { carrier?.flush() }
@@ -63,7 +72,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   func adopt(_ state: ServingState) {
     manager = state.manager(of: caller)
     // A session keeps the limits that it began with, so the client has to connect anew.
-    if session.limits != manager.http2Limits(isMesh: caller.port.isMeshInbound) { drain() }
+    if session.limits != Self.limits(for: caller, by: manager) { drain() }
     manager = state.managers?.manager(ofLastCallBy: caller) ?? manager
     for request in requests { request.exchange.adoptIfIdle(state) }
     for request in spare { request.exchange.adoptIfIdle(state) }
@@ -77,9 +86,10 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   }
 
   func close() {
-    guard carrier?.isClosed == false else { return }
-    carrier?.close()
-    ended()
+    guard let carrier else { return }
+    let wasOpen = !carrier.isClosed
+    carrier.close()
+    if wasOpen { ended() }
   }
 
   private func ended() {
@@ -88,8 +98,6 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     timer = .none
     for request in spare { request.exchange.client = nil }
     spare = []
-    carrier = nil
-    worker.remove(self)
   }
 
   // MARK: Requests
@@ -130,13 +138,16 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   func watchForIdleStreams() {
     guard timer == .none || isWatchingIdleConnection else { return }
     isWatchingIdleConnection = false
-    schedule(streamLimit(of: manager))
+    look(within: streamLimit(of: manager))
+  }
+
+  func look(within limit: Duration) {
+    if timer == .none || worker.loop.now + limit < timerAt { schedule(limit) }
   }
 
   func takeTimeouts(of manager: ConnectionManager) {
     self.manager = manager
-    let limit = streamLimit(of: manager)
-    if worker.loop.now + limit < timerAt { schedule(limit) }
+    look(within: streamLimit(of: manager))
   }
 
   private func streamLimit(of manager: ConnectionManager) -> Duration {
@@ -158,6 +169,11 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     let now = worker.loop.now
     var next = streamLimit(of: manager)
     for request in requests {
+      if request.isAnsweredEarly {
+        next = min(next, ProxyLimits.lingerPause)
+        if request.hasSwallowedEnough(at: now) { request.abort(.noError) }
+        if request.stream?.isSwallowing != false { continue }
+      }
       let rest = request.movedAt + streamLimit(of: request.exchange.manager) - now
       if rest <= .zero { giveUp(request) } else { next = min(next, rest) }
     }
@@ -210,7 +226,7 @@ extension HTTP2DownstreamConnection: HTTP2Events {
 
   func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd, on session: HTTP2Session) {
     guard let request = request(of: stream) else { return }
-    request.closed()
+    request.closed(end)
     streamEnded(request)
   }
 
@@ -231,6 +247,7 @@ extension HTTP2DownstreamConnection: HTTP2CarrierOwner {
 
   func carrier(_ carrier: HTTP2Carrier, failed error: HTTP2Error) {
     worker.counters.http2Errors += 1
-    worker.refusals.count(.protocolError, "HTTP/2: \(error)", from: caller, in: worker.state)
+    let reason: RefusedCall.Reason = error.reason == .protocolViolation ? .protocolError : .flood
+    worker.refusals.count(reason, "HTTP/2: \(error)", from: caller, in: worker.state)
   }
 }

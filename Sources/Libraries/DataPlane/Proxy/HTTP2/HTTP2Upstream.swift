@@ -30,7 +30,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var held: [UInt8] = []
   private var hasEnded = false
   private var trailers: HeaderBlock?
-  private var interims = 0
 
   private var failure: UpstreamFailure?
   private var meter: BulkMeter = .init()
@@ -58,7 +57,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     isPaused = false
     hasEnded = false
     trailers = nil
-    interims = 0
     meter = BulkMeter()
   }
 
@@ -71,9 +69,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   func begin(_ head: inout RequestHead, for observer: any UpstreamObserver) {
     self.observer = observer
     if head.wantsUpgrade, !session.peerAllowsExtendedConnect {
-      guard connection.waitForSettings(self) else {
-        return fail(soon: UpstreamFailure(.malformed(MessageError(.upgradeWithBody, status: 502)), isSent: false))
-      }
+      guard connection.waitForSettings(self) else { return fail(soon: .noExtendedConnect) }
       waitingHead = Exchange.KeptHead(head)
       return
     }
@@ -98,9 +94,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   func settingsArrived() {
     guard let head = waitingHead?.head else { return }
     waitingHead = nil
-    guard session.peerAllowsExtendedConnect else {
-      return fail(UpstreamFailure(.malformed(MessageError(.upgradeWithBody, status: 502)), isSent: false))
-    }
+    guard session.peerAllowsExtendedConnect else { return fail(.noExtendedConnect) }
     open(head)
     connection.flush()
   }
@@ -136,11 +130,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   func responded(_ stream: HTTP2Stream, ends: Bool) {
     guard let observer, self.stream === stream else { return }
     connection.touch(observer)
-    if stream.response.isInterim {
-      interims += 1
-      guard interims <= ProxyLimits.interimResponses else { return refuse(stream, MessageError(.extraBytes, status: 502)) }
-      return observer.upstreamInterim(&stream.response)
-    }
+    if stream.response.isInterim { return observer.upstreamInterim(&stream.response) }
     if asksForTunnel {
       asksForTunnel = false
       isEstablishedTunnel = true
@@ -210,18 +200,13 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     observer.upstreamEnded(trailers: trailers)
   }
 
-  /// The answer is invalid and is not passed on.
-  private func refuse(_ stream: HTTP2Stream, _ error: MessageError) {
-    session.reset(stream, .enhanceYourCalm)
-    fail(UpstreamFailure(.malformed(error)))
-  }
-
   /// The stream ended without a complete response.
   func closed(_ end: HTTP2StreamEnd, of stream: HTTP2Stream, connectionEnd: HTTP2UpstreamConnection.End?) {
     guard self.stream === stream else { return }
     // Held bytes of a complete response go out first.
     if hasEnded { return self.stream = nil }
     var failure = UpstreamFailure(.reset, isSent: !end.isNotProcessed)
+    failure.cause = end.cause
     if let refusal = end.refusal {
       failure.reason = .malformed(refusal)
     } else if end.isNotProcessed {
@@ -251,6 +236,8 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private func describe(_ end: HTTP2UpstreamConnection.End, in failure: inout UpstreamFailure) {
     failure.isStale = end.lastReceived < openedAt
     failure.isSilent = end.isSilent
+    // A silent node is reported as lost.
+    if end.isSilent, !connection.isMesh { failure.cause = .missedPing }
     failure.isBetweenSites = connection.route != nil
     failure.isNodeLost = connection.isMesh && connection.route == nil
   }

@@ -80,7 +80,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     news = route.flatMap { worker.state.foreign?.news(of: $0) }
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.security == .mesh
-    var limits: HTTP2Limits = isMesh ? .mesh : HTTP2Limits()
+    var limits: HTTP2Limits = isMesh ? .mesh : .upstream
     if route != nil {
       limits.streamWindow = ProxyLimits.streamWindowOfSite
       limits.limitsFlight = true
@@ -110,11 +110,14 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// Another request can be put on it, now or once it is there.
   var hasRoom: Bool {
     switch phase {
-    case .connecting, .handshake: waiting.count < min(ProxyLimits.waitingStreams, terms.streamsMax, terms.requestsMax)
+    case .connecting, .handshake: waiting.count < min(session.availableStreams, terms.streamsMax, terms.requestsMax)
     case .ready: !isRetired && !isUnresponsive && session.availableStreams > 0 && active < terms.streamsMax
     case .closed: false
     }
   }
+
+  /// Some client has left it in a state that others would suffer from, so new requests take it only if no other can be opened.
+  var isBurdened: Bool { session.isWindowClosed || session.isWorn }
 
   /// A place for one request. The observer is told by `upstreamConnected` unless it `isReady`.
   func reserve(for observer: any UpstreamObserver) -> HTTP2Upstream {
@@ -152,7 +155,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     return active > tunnels || tunnels > 0 && tunnelWroteAt >= silence.heardAt
   }
 
-  /// A peer that was silent for long may be gone without a word, so a PING goes along with the request.
+  /// A node that was silent for long may be gone without a word, so a PING goes along with the request.
   @inline(__always) private func expectAnswer() {
     if silence.needsLook(at: worker.loop.now) { look(for: .request) }
   }

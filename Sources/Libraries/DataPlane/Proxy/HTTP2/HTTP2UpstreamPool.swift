@@ -1,7 +1,7 @@
 import Primitives
 
 /// The HTTP/2 connections of one worker. Few of them: another is made only when the peer allows no more
-/// streams on those there are, or when all of them carry bulk streams to another node.
+/// streams on those there are, when all of them are burdened, or when all carry bulk streams to another node.
 struct HTTP2UpstreamPool {
   private var connections: [UpstreamKey: [HTTP2UpstreamConnection]] = [:]
   /// They take no more requests, but changes of trust and of the ways to a site still concern them.
@@ -12,12 +12,16 @@ struct HTTP2UpstreamPool {
   func connection(for key: UpstreamKey, at now: Instant, within timeout: ConnectTimeout? = nil) -> HTTP2UpstreamConnection? {
     guard let candidates = connections[key] else { return nil }
     var best: HTTP2UpstreamConnection?
-    for connection in candidates where connection.hasRoom {
+    for connection in candidates where connection.hasRoom && !connection.isBurdened {
       if connection.isReady, now >= connection.bulkUntil { return connection }
       if !connection.isReady, connection.timeout.waitsForRestart, connection.timeout.total != timeout?.total { continue }
       if best == nil || connection.isReady && best?.isReady == false { best = connection }
     }
     return best
+  }
+
+  func burdened(for key: UpstreamKey) -> [HTTP2UpstreamConnection] {
+    connections[key]?.filter { $0.hasRoom && $0.isBurdened } ?? []
   }
 
   /// Whether to open a further connection for small calls, since the best one carries a bulk stream.

@@ -4,7 +4,7 @@ import SnapshotModel
 /// Decides when the peer of an HTTP/2 connection gets a PING, and when it has missed one. Any bytes count as the answer.
 struct SilenceWatch: Sendable {
   enum Peer: Sendable {
-    /// It may take frequent pings for an attack (gRPC, `too_many_pings`), so it gets one only with a request.
+    /// It may be too busy to answer, or take pings for an attack (gRPC, `too_many_pings`). So it gets only the operator's.
     case application
     case node
     /// A node of another site. One connection cannot tell a short pause from a failure, so the borders' news decides.
@@ -29,7 +29,7 @@ struct SilenceWatch: Sendable {
   private(set) var heardAt: Instant
   private let peer: Peer
   /// What holds for this kind of peer, and what the operator has written.
-  private let usual: HTTP2KeepAlive
+  private let usual: HTTP2KeepAlive?
   private let keepAlive: HTTP2KeepAlive?
   private var ping: Ping?
   /// The owner's timer comes back before the next PING can be due.
@@ -41,7 +41,7 @@ struct SilenceWatch: Sendable {
     heardAt = now
     usual =
       switch peer {
-      case .application: HTTP2KeepAlive(interval: ProxyLimits.silenceBeforePing, timeout: ProxyLimits.pingTime)
+      case .application: nil
       case .node: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfNode)
       case .site: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfSite)
       }
@@ -54,7 +54,8 @@ struct SilenceWatch: Sendable {
 
   /// Whether a new request makes it necessary to `look` now.
   @inline(__always) func needsLook(at now: Instant) -> Bool {
-    ping == nil && (now - heardAt > usual.interval || !isWatching && peer != .application && keepAlive == nil)
+    guard let usual, ping == nil else { return false }
+    return now - heardAt > usual.interval || !isWatching && keepAlive == nil
   }
 
   /// The PING that has had no answer in time.
@@ -67,14 +68,14 @@ struct SilenceWatch: Sendable {
   ///
   /// - Parameter isAwaited: somebody waits for the peer.
   mutating func look(at now: Instant, for cause: Cause, isAwaited: Bool) -> (sendsPing: Bool, again: Duration?) {
-    let isUsual = isAwaited && peer != .application && keepAlive == nil
+    let isUsual = isAwaited && usual != nil && keepAlive == nil
     let silence = now - heardAt
     let wasAsking = ping != nil
-    if cause == .news, isAwaited {
+    if cause == .news, isAwaited, let usual {
       let sentAt = ping?.sentAt ?? now
       let deadline = max(heardAt + usual.interval, sentAt) + ProxyLimits.pingTimeAfterNews
       ping = Ping(sentAt: sentAt, deadline: deadline, isKeepAlive: false)
-    } else if !wasAsking, isUsual || cause == .request, silence >= usual.interval {
+    } else if !wasAsking, isUsual || cause == .request, let usual, silence >= usual.interval {
       ping = Ping(sentAt: now, deadline: now + usual.timeout, isKeepAlive: false)
     } else if !wasAsking, let keepAlive, silence >= keepAlive.interval {
       ping = Ping(sentAt: now, deadline: now + keepAlive.timeout, isKeepAlive: true)
@@ -82,6 +83,7 @@ struct SilenceWatch: Sendable {
     isWatching = isUsual && ping == nil
     guard let ping else { return (false, (isUsual ? usual : keepAlive).map { $0.interval - silence }) }
     // The answer may come long before the deadline, and news must find the next PING under way.
-    return (!wasAsking, peer == .site && isUsual ? min(ping.deadline - now, usual.interval) : ping.deadline - now)
+    guard peer == .site, isUsual, let usual else { return (!wasAsking, ping.deadline - now) }
+    return (!wasAsking, min(ping.deadline - now, usual.interval))
   }
 }

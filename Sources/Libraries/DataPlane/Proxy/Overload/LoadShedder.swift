@@ -8,13 +8,23 @@ extension ClientConnection {
   var requestsUnderWay: Int { 0 }
   var exchanges: [Exchange] { [] }
   var isFlow: Bool { false }
+  var backlogs: [Backlog] { [] }
 }
 
-/// Decides which clients a worker takes, and which idle ones it closes for them.
+/// A stream or connection with bytes in the node's memory that their receiver has not taken.
+struct Backlog {
+  /// The time since the receiver last took some.
+  let standstill: Duration
+  /// Ends the stream with an error, and frees the bytes.
+  let drop: () -> Void
+}
+
+/// Decides which clients a worker takes, and which idle connections and stalled streams it ends for them.
 final class LoadShedder {
   private unowned let worker: Worker
   private var evictionAllowedAt = Instant.zero
   private var isEvictionDue: Bool = false
+  private var sockets: SocketMemory = .init()
 
   init(of worker: Worker) { self.worker = worker }
 
@@ -74,17 +84,49 @@ final class LoadShedder {
     }
   }
 
+  /// Ends the streams that have stalled longest. None is left standing while the node refuses requests.
+  private func dropStalled() {
+    let level = worker.overload.level
+    guard level > .normal else { return }
+    let backlogs = worker.clientConnections.flatMap(\.backlogs)
+    let stalled = backlogs.count { $0.standstill >= OverloadLimits.stallTime }
+    let allowed = worker.state.options.overload.backlogs(workers: worker.workerCount)
+    let surplus = level == .strained ? stalled - allowed : max(stalled, backlogs.count - allowed)
+    guard surplus > 0 else { return }
+    for backlog in backlogs.sorted(by: { $0.standstill > $1.standstill }).prefix(surplus) { backlog.drop() }
+    worker.counters.streamsDropped += UInt64(surplus)
+    noteExhaustedMemory()
+    // The gauge counts resident pages, free ones too.
+    Allocator.returnFreePages()
+  }
+
+  private func noteExhaustedMemory() {
+    if worker.overload.noteExhaustedMemory(at: worker.loop.now) { worker.state.options.ranOutOfMemory?() }
+  }
+
+  private func onAllWorkers(_ act: @escaping @Sendable (LoadShedder) -> Void) {
+    for peer in (0..<worker.workerCount).compactMap(worker.peer) { peer.loop.post { act(peer.value.shedder) } }
+  }
+
+  private func measureMemory() -> OverloadManager.Level {
+    let resident = MemoryGauge.residentBytes()
+    let room = worker.state.options.overload.memoryBytes / 100 * OverloadLimits.strainPercent - resident
+    let used = resident + sockets.bytes(within: room, clock: EventLoop.monotonicNow)
+    return worker.overload.measured(memoryBytes: used, groupPercent: MemoryGauge.fullestGroup())
+  }
+
   /// One worker watches memory and descriptors for all.
   func watchHost() {
     worker.overload.use(worker.state.options.overload)
-    if !worker.overload.files.measure() {
-      for peer in (0..<worker.workerCount).compactMap(worker.peer) { peer.loop.post { peer.value.shedder.lacksFiles() } }
+    if !worker.overload.files.measure() { onAllWorkers { $0.lacksFiles() } }
+    let level = measureMemory()
+    if level >= .overloaded { noteExhaustedMemory() }
+    var interval = worker.overload.connectionCount == 0 ? OverloadLimits.restingInterval : OverloadLimits.interval
+    if level > .normal {
+      onAllWorkers { $0.dropStalled() }
+      evictIdle()
+      interval = OverloadLimits.strainedInterval
     }
-    let level = worker.overload.measured(memoryBytes: MemoryGauge.usedBytes(), groupPercent: MemoryGauge.fullestGroup())
-    if level > .normal { evictIdle() }
-    let isAtRest: Bool = level == .normal && worker.overload.connectionCount == 0
-    worker.loop.schedule(after: isAtRest ? OverloadLimits.restingInterval : OverloadLimits.interval) { [worker] in
-      worker.shedder.watchHost()
-    }
+    worker.loop.schedule(after: interval) { [worker] in worker.shedder.watchHost() }
   }
 }

@@ -2,17 +2,8 @@ import Glibc
 
 /// How much of its memory limit this process uses, together with the processes that share its control groups.
 package enum MemoryGauge {
-  /// Bytes that the kernel keeps for this process: its pages, and unread and unsent bytes of its sockets.
-  static func usedBytes() -> Int { residentBytes() + socketBytes() }
-
   package static func residentBytes() -> Int {
     KernelText.read("/proc/self/statm", isShort: true) { text in (text.secondNumber() ?? 0) * pageBytes }
-  }
-
-  /// Of this process's control group; of its network, where groups do not count them.
-  private static func socketBytes() -> Int {
-    if let own = ownGroups.first, let bytes = KernelText.read(own.statistics, { $0.number(after: "sock ") }) { return bytes }
-    return KernelText.read("/proc/self/net/sockstat") { text in (text.number(after: " mem ", inLine: "TCP:") ?? 0) * pageBytes }
   }
 
   /// How many processes of the host the kernel has killed for want of memory since it booted.
@@ -22,7 +13,7 @@ package enum MemoryGauge {
   }
 
   private static let boot = KernelText.read("/proc/sys/kernel/random/boot_id", isShort: true) { $0.line(after: "") }
-  private static let pageBytes = sysconf(Int32(_SC_PAGESIZE))
+  static let pageBytes = sysconf(Int32(_SC_PAGESIZE))
 
   // MARK: Limits
 

@@ -20,6 +20,14 @@ public struct OverloadLimits: Sendable, Hashable {
   /// requests under way (Envoy's example: 95 and 98).
   static let refusePercent = 95
   static let closePercent = 98
+  /// While memory is short, backlogs may hold one part in so many of it. Below that they are not the cause.
+  static let backlogShare: Int = 20
+  /// What a stream with a backlog holds at most: its window and its send buffer.
+  static let backlogBytes: Int = 320 << 10
+  /// Such a stream has stalled when its receiver has taken nothing for so long.
+  static let stallTime: Duration = .seconds(1)
+  /// In the access log.
+  static let droppedDetails: String = "overload_stalled_stream"
   /// Descriptors kept from clients: links of a large cluster, the disk, and upstream connections of the requests under way. Of few
   /// descriptors a quarter, so that some are left for clients.
   static let descriptorReserve = 512
@@ -29,8 +37,12 @@ public struct OverloadLimits: Sendable, Hashable {
   static let mirrorShare: Int = 8
   /// Long enough for somebody who watches `top` to read it.
   static let shortageShownFor: Duration = .seconds(10)
+  /// The same for memory, which is often free again after one look.
+  static let memoryShortageShownFor: Duration = .seconds(30)
   /// Between two looks at memory and descriptors.
   static let interval: Duration = .milliseconds(250)
+  /// The same while memory is short: what new streams bring between two looks has to fit above the limit's 85 percent.
+  static let strainedInterval: Duration = .milliseconds(50)
   /// The same on a node without clients: a look reads several files of the kernel.
   static let restingInterval: Duration = .seconds(1)
   /// Before idle connections are looked for again, after there were none.
@@ -81,6 +93,9 @@ public struct OverloadLimits: Sendable, Hashable {
 
   /// Clients that were admitted may use half of the reserve for their upstream connections. The proxy never takes the rest.
   var upstreamDescriptors: Int { descriptors + (files - descriptors) / 2 }
+
+  /// The backlogs that each of so many workers keeps while memory is short.
+  func backlogs(workers: Int) -> Int { memoryBytes / Self.backlogShare / Self.backlogBytes / workers }
 
   /// Long bodies that wait for an authorizer or in a filter. On its way to a service, a body is there up to four times.
   var heldBodiesBytes: Int { memoryBytes / 8 }

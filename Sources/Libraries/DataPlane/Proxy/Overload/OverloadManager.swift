@@ -1,6 +1,16 @@
 import Networking
+import Primitives
 import Synchronization
 import Traffic
+
+/// Whether the node has the memory that it needs.
+public enum MemorySupply: Sendable {
+  case enough
+  /// It is near its limit.
+  case short
+  /// A moment ago it has reset or refused calls for that.
+  case exhausted
+}
 
 /// Keeps the node alive when there is more to do than it can hold: says from what point on new connections and new requests
 /// are turned away. One for all workers; a request looks at one number.
@@ -10,7 +20,7 @@ final class OverloadManager: Sendable {
   /// How much is asked of the node; each level includes those before it.
   enum Level: Int, Comparable {
     case normal
-    /// Clients are told to connect anew, and idle connections make room.
+    /// Clients are told to connect anew. Idle connections and stalled streams make room.
     case strained
     /// New requests are answered 503 at once.
     case overloaded
@@ -20,6 +30,7 @@ final class OverloadManager: Sendable {
   }
 
   private let memoryLevel = Atomic<Int>(0)
+  private let exhaustedUntil: Mutex<Instant> = Mutex(.zero)
   private let connections = Atomic<Int>(0)
   private let limits: Mutex<OverloadLimits>
   private let connectionsMax: Atomic<Int>
@@ -58,6 +69,15 @@ final class OverloadManager: Sendable {
       }
     memoryLevel.store(level.rawValue, ordering: .relaxed)
     return level
+  }
+
+  /// Returns whether a shortage begins with this.
+  func noteExhaustedMemory(at now: Instant) -> Bool {
+    exhaustedUntil.withLock { exchange(&$0, with: now + OverloadLimits.memoryShortageShownFor) <= now }
+  }
+
+  func memorySupply(at now: Instant) -> MemorySupply {
+    exhaustedUntil.withLock { now < $0 } ? .exhausted : level > .normal ? .short : .enough
   }
 
   // MARK: Budgets

@@ -126,6 +126,12 @@ final class TunnelEnd: TCPEnd {
   /// Bytes may be there, or room.
   func moved() { observer?.endReady(self) }
 
+  /// Both directions of the stream have ended, but the server may not have read everything yet.
+  func takeAllThatCame() {
+    while (try? client?.nextBodyEvent()) == .data {}
+    hasEnded = true
+  }
+
   func gone() {
     detach()
     observer?.endReady(self)

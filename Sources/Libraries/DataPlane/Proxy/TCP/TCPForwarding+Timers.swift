@@ -77,6 +77,16 @@ extension TCPForwarding {
     close()
   }
 
+  var backlogs: [Backlog] {
+    guard (server as? UpstreamTunnel)?.isPaused == true else { return [] }
+    let backlog = Backlog(standstill: now - lastMoved) { [self] in
+      flags.insert(.overloadManager)
+      termination = OverloadLimits.droppedDetails
+      close()
+    }
+    return [backlog]
+  }
+
   func cancel(_ token: inout TimerToken) {
     if token != .none { worker.loop.cancel(token) }
     token = .none

@@ -14,7 +14,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   /// Bytes that came and were not taken.
   private var arrived: [UInt8] = []
   private var arrivedAt = 0
-  private var isPaused = false
+  /// The client has not taken what came, and the stream holds up to a window more.
+  private(set) var isPaused = false
   private var hasEnded = false
   private var hasEndedWriting = false
   private var failure: Int32 = 0

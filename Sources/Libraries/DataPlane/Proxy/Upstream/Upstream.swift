@@ -1,3 +1,4 @@
+import HTTP2
 import HTTPCodec
 import Networking
 import Traffic
@@ -84,6 +85,10 @@ struct UpstreamFailure: Equatable {
   var isBetweenSites: Bool = false
   /// The whole connection to another node of this site has ended or is silent.
   var isNodeLost: Bool = false
+  var cause: HTTP2Cause?
+
+  static let noExtendedConnect: UpstreamFailure = .init(
+    .malformed(MessageError(.noExtendedConnect, status: 502)), isSent: false)
 
   init(_ reason: Reason, isSent: Bool = true, isStale: Bool = false) {
     self.reason = reason
@@ -107,13 +112,28 @@ struct UpstreamFailure: Equatable {
     input.isBetweenSites = isBetweenSites
   }
 
+  /// Envoy's transport failure reason, for the log.
+  var transportFailure: String {
+    switch reason {
+    case .connect(.refused): "delayed_connect_error:_Connection_refused"
+    case .connect(.timedOut): "connection_timeout"
+    case .connect(.unreachable): "delayed_connect_error:_No_route_to_host"
+    case .connect(.outOfFiles): "Too_many_open_files"
+    case .connect(.tls(_, let why)): "TLS_error:_\(why.replacing(" ", with: "_"))"
+    case .connect(.dns): "dns_resolution_failure"
+    case .connect(.notGranted(let right)): "needs_\(right)"
+    case .malformed(let error): error.reason.rawValue
+    case .notProcessed, .closed, .reset: cause.map { Interruption($0, at: .server).token } ?? ""
+    }
+  }
+
   /// The cause that the client is told.
   var error: ProxyError {
     switch reason {
     case .connect(let failure): .connectFailed(failure)
     case .notProcessed: .notProcessed
-    case .closed: .upstreamClosed
-    case .reset: .upstreamReset
+    case .closed: cause?.isOwn == true ? .localReset : .upstreamClosed
+    case .reset: cause?.isOwn == true ? .localReset : .upstreamReset
     case .malformed: .upstreamProtocolError
     }
   }

@@ -1,3 +1,4 @@
+import HTTP2
 import Networking
 import Primitives
 import SnapshotModel
@@ -99,7 +100,10 @@ struct UpstreamConnector {
     let best = worker.http2Upstreams.connection(for: key, at: now, within: timeout)
     if let best, !best.isReady { return best.reserve(for: observer) }
     guard let busy = best, now < busy.bulkUntil else {
-      return try open(within: timeout)?.reserve(for: observer)
+      let burdened = worker.http2Upstreams.burdened(for: key)
+      guard let opened = try open(within: timeout) else { return burdened.first?.reserve(for: observer) }
+      for connection in burdened where connection.session.isWorn { connection.retire() }
+      return opened.reserve(for: observer)
     }
     // The new connection is for later calls: a handshake on a full line would delay this one more than the bulk stream does.
     busy.nextRelief = now + ProxyLimits.connectBesideBulk

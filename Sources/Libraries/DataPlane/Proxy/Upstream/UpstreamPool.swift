@@ -30,6 +30,8 @@ struct UpstreamKey: Hashable {
   var allowsReuse = true
   /// Copies of requests have connections of their own.
   var isMirror = false
+  /// See `ProxyLimits.sharedHeadBytes`.
+  var isForLongHeads: Bool = false
 
   /// The key by which connections to the endpoint are counted, upgraded ones with the others.
   fileprivate var counted: UpstreamKey {

@@ -5,6 +5,8 @@ public struct ProxyCounters: Sendable, Hashable {
   public var connectionsRefused: UInt64 = 0
   /// Idle, and closed to make room for others.
   public var connectionsEvicted: UInt64 = 0
+  /// Stalled, and reset while memory was short.
+  public var streamsDropped: UInt64 = 0
   public var acceptsExhausted: UInt64 = 0
   public var handshakeFailures: UInt64 = 0
   /// TLS handshakes with clients, and those of them that continued an earlier session.
@@ -47,6 +49,7 @@ public struct ProxyCounters: Sendable, Hashable {
     connectionsAccepted &+= other.connectionsAccepted
     connectionsRefused &+= other.connectionsRefused
     connectionsEvicted &+= other.connectionsEvicted
+    streamsDropped &+= other.streamsDropped
     acceptsExhausted &+= other.acceptsExhausted
     handshakeFailures &+= other.handshakeFailures
     handshakes &+= other.handshakes

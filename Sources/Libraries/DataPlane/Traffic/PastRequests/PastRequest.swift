@@ -50,6 +50,10 @@ public struct PastRequest: Hashable, Sendable, Codable {
   public var tlsFault: TLSFault?
   /// The latest attempt that failed had lost the whole connection to its endpoint's node.
   public var isNodeLost: Bool?
+  /// Of the client's stream, or else of the latest attempt that failed.
+  public var interruption: Interruption?
+  /// The request asked for another protocol, and the server's HTTP/2 has no way to do so.
+  public var lacksExtendedConnect: Bool?
   public var requestBytes: UInt64 = 0
   public var responseBytes: UInt64 = 0
   /// Of the configuration by which it went.

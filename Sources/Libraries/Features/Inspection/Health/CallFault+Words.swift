@@ -26,6 +26,7 @@ extension CallFault {
     case .overload: ("its node has reached a limit", "raise the limits in the cluster file, or add a node")
     case .invalidResponse: ("its responses are not valid HTTP", "declare the port as TCP, or repair the application")
     case .noRoute: ("no route matches", "add a route")
+    case .endedByNode: ("a node ends the connections to it", "mesh-node explain --latest says why")
     case .brokenOff: ("it breaks off its responses", repair)
     case .stalled: ("its responses stall", "repair the application, or raise the route's timeout")
     case .status(let status): ("it answers with \(status)", repair)

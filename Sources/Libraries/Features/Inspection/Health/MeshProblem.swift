@@ -45,6 +45,7 @@ public struct MeshProblem: Sendable, Hashable {
     case .clockSkew: return isAtSameNode && [.certificateInvalid, .certificateExpiring].contains(other.code)
     case .diskFull: return isAtSameNode && [.auditLog, .logOutput].contains(other.code)
     case .outOfFiles: return isOutOfReach || other.code == .serviceFailing || isAtSameNode && other.code == .hostSetup
+    case .shortOfMemory: return other.code == .serviceFailing
     case .proxyStalled: return isOutOfReach || [.serviceFailing, .serviceSlow].contains(other.code)
     case .nodeUnreachable: return isOutOfReach
     case .tlsFiles: return other.failure == .connect

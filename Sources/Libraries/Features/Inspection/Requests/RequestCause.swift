@@ -95,6 +95,7 @@ private struct CauseWords {
   private var destinationRule: String { routing?.destinationRule.map { "DestinationRule \($0)" } ?? "a DestinationRule for it" }
 
   var failure: Words {
+    if let interrupted { return interrupted }
     if request.has("DC") { return clientGone }
     if request.has("FI") {
       return (
@@ -111,6 +112,37 @@ private struct CauseWords {
       .clientGone, "The client gave up after \(took), before \(service) had answered.",
       "Look at the time limit of \(client), and at why \(service) takes so long."
     )
+  }
+
+  /// Nil where no frame tells who broke the call off, and for a client that has merely left.
+  private var interrupted: Words? {
+    guard let interruption = request.interruption else { return nil }
+    let isOwn = interruption.ownReason != nil
+    if interruption.peer == .client {
+      guard isOwn else { return nil }
+      return (
+        .badRequest, "The node ended the call: \(interruption.text).",
+        "Correct the client. It broke a rule or a limit of HTTP/2, perhaps with another call on the same connection."
+      )
+    }
+    guard request.has("UC", "UR", "LR"), routing?.site == nil else { return nil }
+    let sentence = "The call to \(workload) was cut off: \(interruption.text)."
+    if request.isNodeLost == true {
+      return (
+        .cutOff, sentence, "The server is the node of \(workload). mesh-node members and top show its state and its refusals."
+      )
+    }
+    guard isOwn else {
+      return (
+        .cutOff, sentence,
+        "Look at the log of the application. After GOAWAY, the cause may be another client's call on the same connection."
+      )
+    }
+    let next =
+      interruption.frame == nil
+      ? "See why \(service) stood still, or raise the timeout of `http2KeepAlive` in \(destinationRule)."
+      : "The server broke a rule or a limit of HTTP/2. If it speaks HTTP/1, correct the protocol of its port."
+    return (.cutOff, sentence, next)
   }
 
   // MARK: Policies and limits
@@ -171,6 +203,12 @@ private struct CauseWords {
         .circuitOpen,
         "The circuit breaker of \(service) is open: as many requests or connections are under way as connectionPool allows.",
         "Raise the limits in \(destinationRule), or see why \(service) answers more slowly than it is asked."
+      )
+    }
+    if request.has("OM"), request.status < 500 {
+      return (
+        .overloaded, "The node was short of memory, and ended this call, whose receiver had stopped reading.",
+        "See why the receiver stands still, or give the node more memory."
       )
     }
     if request.has("OM") {
@@ -292,9 +330,15 @@ private struct CauseWords {
         "Does the application run, and listen there? mesh-node services shows its state."
       )
     }
+    if request.has("UPE"), request.lacksExtendedConnect == true {
+      return (
+        .other, "\(workload) speaks HTTP/2 without extended CONNECT (RFC 8441), so the upgrade could not be sent to it.",
+        "Enable that in the application, or serve WebSockets on a port that is declared as HTTP/1."
+      )
+    }
     if request.has("UPE") {
       return (
-        .tlsMismatch, "What \(workload) answered is no HTTP.",
+        .tlsMismatch, "What \(workload) answered is no HTTP\(failure.isEmpty ? "" : " that the mesh takes (\(failure))").",
         "Does the port speak TLS, or another protocol? Say so: `tls` in \(destinationRule), or the name of the Service's port."
           + " If it is an old server that ends lines with a bare LF, give its workload `--legacy-http`."
       )

@@ -38,7 +38,8 @@ export const figure = (numbers, id, level, failed, p99) => trouble(numbers, id, 
 
 const reasons = {
   denied: 'denied by a policy', invalid_token: 'invalid token', mtls_required: 'plaintext at a STRICT port', no_route: 'no route', registry_only: 'blocked by REGISTRY_ONLY',
-  protocol_error: 'invalid HTTP', rate_limited: 'rate limit', filter_denied: 'denied by a filter', filter_failed: 'a filter or authorizer fails',
+  protocol_error: 'invalid HTTP', flood: 'a flood of HTTP/2 frames', rate_limited: 'rate limit',
+  filter_denied: 'denied by a filter', filter_failed: 'a filter or authorizer fails',
 }
 export const reasonOf = one => Object.hasOwn(reasons, one.reason) ? reasons[one.reason] : one.reason
 

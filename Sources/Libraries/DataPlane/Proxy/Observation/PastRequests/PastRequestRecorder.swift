@@ -114,6 +114,10 @@ struct PastRequestRecorder {
     request.transportFailure = exchange.info.transportFailure
     request.tlsFault = exchange.info.tlsFault
     if exchange.info.isNodeLost { request.isNodeLost = true }
+    if exchange.info.lacksExtendedConnect { request.lacksExtendedConnect = true }
+    request.interruption =
+      exchange.info.downstreamCause.map { Interruption($0, at: .client) }
+      ?? exchange.info.upstreamCause.map { Interruption($0, at: .server) }
     request.requestBytes = UInt64(exchange.head.receivedBytes) + exchange.info.requestBodyBytes
     request.responseBytes = exchange.info.responseHeadBytes + exchange.info.responseBodyBytes
     request.tries = exchange.retries.failures?.tries ?? []
@@ -185,11 +189,12 @@ struct PastRequestRecorder {
     let failures = exchange.retries.failures ?? FailedAttempts()
     exchange.retries.failures = failures
     guard failures.tries.count < PastRequestLimits.triesMax else { return }
+    let cause = exchange.info.upstreamCause.map { Interruption($0, at: .server).text }
     let failure =
       switch outcome {
       case .connectFailed: exchange.info.transportFailure.replacing("_", with: " ")
-      case .notProcessed: "the workload had left its node"
-      case .reset: "the connection was closed before an answer"
+      case .notProcessed: cause ?? "the workload had left its node"
+      case .reset: cause ?? "the connection was closed before an answer"
       case .nodeLost: "the connection to its node was lost before an answer"
       case .perTryTimeout: "no answer within the time of one try"
       case .response(let response): "answered \(response.status)"

@@ -1,0 +1,37 @@
+import Primitives
+
+/// Decides how long an HTTP/2 connection stays after its last frame, if the peer does not close it first.
+///
+/// A peer sends WINDOW_UPDATE as it reads. At a closed socket that brings a reset, which destroys what the peer has yet to read.
+struct Linger: Sendable {
+  enum Step: Sendable { case wait, endWriting, close }
+
+  /// How long the peer may take nothing of what the kernel holds for it.
+  private let stallLimit: Duration
+  /// The FIN waits until the peer has everything and has been silent for one look.
+  private let delaysEnd: Bool
+  private var hasEndedWriting: Bool = false
+  private var unacknowledgedBytes: Int = .max
+  private var sentAt: Instant
+  private var heardAt: Instant
+
+  init(stallLimit: Duration, delaysEnd: Bool, at now: Instant) {
+    self.stallLimit = stallLimit
+    self.delaysEnd = delaysEnd
+    sentAt = now
+    heardAt = now
+  }
+
+  mutating func hear(at now: Instant) { heardAt = now }
+
+  /// Call it at once, and then every `ProxyLimits.lingerLook`.
+  mutating func look(at now: Instant, unacknowledgedBytes: Int) -> Step {
+    if unacknowledgedBytes < self.unacknowledgedBytes { sentAt = now }
+    self.unacknowledgedBytes = unacknowledgedBytes
+    let silence = unacknowledgedBytes == 0 ? now - max(sentAt, heardAt) : .zero
+    if silence >= ProxyLimits.lingerTime || now - sentAt >= stallLimit { return .close }
+    guard !hasEndedWriting, !delaysEnd || silence >= ProxyLimits.lingerLook else { return .wait }
+    hasEndedWriting = true
+    return .endWriting
+  }
+}

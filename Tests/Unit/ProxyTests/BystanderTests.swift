@@ -1,0 +1,88 @@
+import HTTP2
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Testing
+
+@testable import Proxy
+
+/// Clients share the node's connection to an application. What one of them does must not cost the others their calls.
+@Suite("Bystanders", .serialized) struct BystanderTests {
+  private static func post(_ path: String, _ fields: String = "") -> String {
+    "POST \(path) HTTP/1.1\r\nHost: reviews\r\n\(fields)\r\n"
+  }
+
+  /// Answers every request but those for `/wait`. Like Netty, it ends a connection at the 200th reset.
+  private static func server(readsBodies: Bool = true) -> Origin {
+    Origin { _, wire in
+      let peer = HTTP2Peer(.server, over: wire)
+      peer.consumes = readsBodies
+      peer.session.withholdsConnectionWindow = true
+      var answered: Set<Int32> = []
+      peer.pump { peer in
+        for id in peer.arrived where !HTTP2Peer.line(peer.messages[id]).contains("/wait") {
+          if peer.messages[id]?.isComplete == true, answered.insert(id).inserted { peer.respond(id) }
+        }
+        let hasLongHead = peer.messages.values.contains { $0.request?.receivedBytes ?? 0 > 8192 }
+        return hasLongHead || peer.messages.values.count { $0.end?.code == .cancel } >= 200
+      }
+    }
+  }
+
+  private static func beside(
+    _ origin: Origin, _ other: @escaping @Sendable (HTTP2Peer) -> Void
+  ) async throws -> (status: Int?, isWaiting: Bool) {
+    try await HTTP2UpstreamTests.mesh(origin.port).run { port in
+      let bystander = HTTP2Peer.client(port: port)
+      let waiting = bystander.open(post("/wait"))
+      _ = bystander.request(HTTP2Peer.get())
+      let client = HTTP2Peer.client(port: port)
+      other(client)
+      let status = bystander.request(post("/", "Content-Length: 2\r\n"), body: [1, 2]).status
+      return withExtendedLifetime(client) { (status, bystander.messages[waiting]?.status == nil) }
+    }.0
+  }
+
+  @Test func `cancelled calls move new ones to another connection before the application ends this one`() async throws {
+    let result = try await Self.beside(Self.server()) { client in
+      for _ in 0..<300 {
+        let id = client.open(Self.post("/wait"))
+        _ = client.request(HTTP2Peer.get())
+        client.reset(id)
+      }
+    }
+    #expect(result == (200, true))
+  }
+
+  @Test func `a head that is too long for the application goes on another connection`() async throws {
+    let result = try await Self.beside(Self.server()) { client in
+      _ = client.request(Self.post("/wait", "Cookie: \(String(repeating: "c", count: 20_000))\r\n"))
+    }
+    #expect(result == (200, true))
+  }
+
+  @Test func `a connection whose window uploads have closed gets no new requests`() async throws {
+    let origin = Self.server(readsBodies: false)
+    let result = try await Self.beside(origin) { client in
+      for _ in 0..<4 {
+        client.write(client.open(Self.post("/wait", "Transfer-Encoding: chunked\r\n"), ends: false), Self.upload)
+      }
+      while origin.connections == 1, client.request(HTTP2Peer.get()).status == 200, client.messages.count < 5000 {}
+    }
+    #expect(result == (200, true))
+  }
+
+  private static let upload = [UInt8](repeating: 1, count: 400_000)
+
+  @Test func `a client may have a thousand calls open, whatever the application's limit of streams`() async throws {
+    let origin = Self.server()
+    let (result, _) = try await HTTP2UpstreamTests.mesh(origin.port).run { port in
+      let client = HTTP2Peer.client(port: port)
+      client.pump { $0.session.availableStreams > 100 }
+      let waiting = (0..<1000).map { _ in client.open(Self.post("/wait")) }
+      let status = client.request(HTTP2Peer.get()).status
+      return (status, waiting.count { $0 != 0 && client.messages[$0]?.status == nil && client.messages[$0]?.end == nil })
+    }
+    #expect(result == (200, 1000))
+  }
+}
