@@ -61,6 +61,28 @@ import Testing
     #expect(result == (200, true))
   }
 
+  @Test func `trailers that are too long for the application fail their own request`() async throws {
+    let result = try await Self.beside(Self.server()) { client in
+      let id = client.open(Self.post("/", "Transfer-Encoding: chunked\r\n"), ends: false)
+      client.end(id, trailers: ["x-long": String(repeating: "t", count: 14_000)])
+      #expect(client.message(id).status == 502)
+    }
+    #expect(result == (200, true))
+  }
+
+  @Test func `streams that have stalled go before those of slow readers`() {
+    func backlog(still: Double, age: Double) -> Backlog { Backlog(standstill: .seconds(still), age: .seconds(age)) {} }
+    let slow = backlog(still: 6, age: 20)
+    let all = [slow, backlog(still: 0.4, age: 0.5), backlog(still: 2, age: 2), backlog(still: 45, age: 3600)]
+    func dropped(allowed: Int, _ level: OverloadManager.Level) -> [Double] {
+      Backlog.surplus(of: all, allowed: allowed, at: level).map(\.standstill.inSeconds)
+    }
+    #expect(dropped(allowed: 0, .normal) == [])
+    #expect(dropped(allowed: 1, .strained) == [45])
+    #expect(dropped(allowed: 2, .overloaded) == [45, 2])
+    #expect(dropped(allowed: 1, .overloaded) == [45, 2, 0.4])
+  }
+
   @Test func `a connection whose window uploads have closed gets no new requests`() async throws {
     let origin = Self.server(readsBodies: false)
     let result = try await Self.beside(origin) { client in
@@ -77,7 +99,7 @@ import Testing
   @Test func `a client may have a thousand calls open, whatever the application's limit of streams`() async throws {
     let origin = Self.server()
     let (result, _) = try await HTTP2UpstreamTests.mesh(origin.port).run { port in
-      let client = HTTP2Peer.client(port: port)
+      let client = HTTP2Peer.client(port: port, limits: .downstream)
       client.pump { $0.session.availableStreams > 100 }
       let waiting = (0..<1000).map { _ in client.open(Self.post("/wait")) }
       let status = client.request(HTTP2Peer.get()).status

@@ -49,6 +49,23 @@ import Traffic
     #expect(seen.explanation.contains("the server sent RST_STREAM(PROTOCOL_ERROR)"))
   }
 
+  @Test func `a stream that the server of another node refuses`() async throws {
+    let origin = Origin.http2 { peer, id in peer.reset(id, .refusedStream) }
+    let authority = try MeshHopTests.Authority("n1")
+    let bundle = try MeshHopTests.bundle(authority)
+    let farState = MeshHopTests.server(origin.port, try authority.identity("reviews", bundle: bundle), speaking: .http2)
+    let far = try ProxyRuntime(workers: 1, serving: farState)
+    let meshPort = await far.publish(farState).address(of: .meshInbound)?.port ?? 0
+    let nearState = MeshHopTests.client(meshPort, origin.port, try authority.identity("client", bundle: bundle))
+    let near = try ProxyRuntime(workers: 1, serving: nearState)
+    let port = await near.publish(nearState).address(of: TestMesh.client)?.port ?? 0
+    let message = await blocking { HTTP2Peer.client(port: port).request(Self.post, body: [1]) }
+    await near.stop()
+    await far.stop()
+    #expect(message.status == 503 && message.text.hasSuffix("the server sent RST_STREAM(REFUSED_STREAM)"))
+    #expect(origin.requests.count > 1)
+  }
+
   @Test func `a server's GOAWAY`() async throws {
     let seen = try await Self.call(Self.post) { peer, _ in
       peer.session.abort(.enhanceYourCalm)

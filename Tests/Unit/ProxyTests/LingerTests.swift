@@ -1,6 +1,7 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Testing
@@ -28,6 +29,21 @@ import Testing
     #expect(run(heardUntil: 100) { _ in 0 } == [101, 130])
     #expect(run(heardUntil: .max) { _ in 0 } == [300])
     #expect(run { _ in 1 } == [300])
+  }
+
+  @Test func `an idle client that answers no ping gets the last GOAWAY of a node that stops`() async throws {
+    let origin = Origin.text("here")
+    let state = TestMesh(endpoints: [TestMesh.endpoint(origin.port)]).state()
+    let runtime = try ProxyRuntime(workers: 1, serving: state)
+    let wire = Wire.connect(port: await runtime.publish(state).address(of: TestMesh.client)?.port ?? 0)
+    wire.send(RawHTTP2.request(RawHTTP2.get("/")))
+    #expect(await blocking { RawHTTP2.outcome(wire) } == "200")
+    async let isDrained = runtime.drain(within: .seconds(50))
+    let rest = await blocking { wire.receiveAll() }
+    wire.closeNow()
+    #expect(await isDrained)
+    #expect(Array(rest.utf8.suffix(17)) == RawHTTP2.frame(7, 0, 0, [0, 0, 0, 1, 0, 0, 0, 0]))
+    await runtime.stop()
   }
 
   @Test func `a client that has sent GOAWAY gets all of a body that it reads late`() async throws {

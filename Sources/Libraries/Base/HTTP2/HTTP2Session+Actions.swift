@@ -29,8 +29,11 @@ extension HTTP2Session {
     return max(0, Int(min(peer.concurrentStreams, max(limits.concurrentStreams, Self.streamsWithoutLimit))) - streams.count)
   }
 
-  /// What a client takes for the peer's limit when it names none: more would not be answered sooner.
-  private static let streamsWithoutLimit: UInt32 = 1024
+  /// What a client takes for the peer's limit when it names none. All may be cancelled at once, and nghttp2 allows 1,000 resets.
+  private static let streamsWithoutLimit: UInt32 = 800
+
+  /// The peer's limit of streams, or the one that is assumed until its settings arrive.
+  public var peerStreamLimit: UInt32 { peer.concurrentStreams }
 
   /// The peer takes no more body bytes for now, on any stream.
   public var isWindowClosed: Bool { sendWindow <= 0 }

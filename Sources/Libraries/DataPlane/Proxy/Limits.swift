@@ -54,6 +54,8 @@ public enum ProxyLimits {
   /// Requests with a longer head get HTTP/2 connections apart from the others. nginx, Netty and Tomcat take 8 KiB, as each counts
   /// them, and end the whole connection at more.
   static let sharedHeadBytes: Int = 6 * 1024
+  /// Longer trailers of a request are not sent to such an application, since the request cannot move any more.
+  static let sharedTrailerBytes: Int = 8 * 1024
   /// Another node that was silent for so long while requests wait for it is asked for a sign of life, which has to come within the
   /// time below: a host that is gone without a word must not swallow requests.
   static let silenceOfNode: Duration = .seconds(2)

@@ -34,9 +34,8 @@ final class ReferenceSession {
     // Otherwise an invalid field is dropped without a word.
     nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks) { _, _, _, _, bytes, count, _, context in
       let value = UnsafeBufferPointer(start: bytes, count: count)
-      _ = ReferenceSession.with(context) {
-        $0.outcome.hasPaddedValue = [value.first, value.last].contains { $0 == 9 || $0 == 32 }
-      }
+      let ends: [UInt8] = Array(value.prefix(1)) + Array(value.suffix(1))
+      _ = ReferenceSession.with(context) { $0.outcome.hasPaddedValue = ends.contains(9) || ends.contains(32) }
       return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue
     }
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) { _, _, _, data, count, context in

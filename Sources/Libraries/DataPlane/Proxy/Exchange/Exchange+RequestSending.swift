@@ -153,6 +153,7 @@ extension Exchange {
   func requestBody(_ bytes: UnsafeBufferPointer<UInt8>) {
     if let tunnel { return tunnel.received(bytes) }
     info.requestBodyBytes += UInt64(bytes.count)
+    body.movedAt = now
     client?.touch()
     // The upstream must not get a body that looks whole.
     if managed?.buffer.isOverLimit == true { return }

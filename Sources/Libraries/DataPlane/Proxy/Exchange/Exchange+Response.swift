@@ -248,10 +248,10 @@ extension Exchange: UpstreamObserver {
   }
 
   private func localReply(for failure: UpstreamFailure) -> ProxyReply {
-    // Only another node may be told to go elsewhere; a client hears of a reset.
-    let isOurs = failure.reason == .notProcessed && peers.inbound == nil
-    var reply = ProxyReply(isOurs ? .upstreamReset : failure.error, isRetried: retries.attempts > 1)
-    guard let cause = failure.cause, !reply.answer.body.isEmpty else { return reply }
+    // Only another node is told that a workload is not here; all else that was not processed is a reset.
+    let isReset = failure.reason == .notProcessed && (peers.inbound == nil || failure.cause != nil)
+    var reply = ProxyReply(isReset ? .upstreamReset : failure.error, isRetried: retries.attempts > 1)
+    guard let cause = failure.cause else { return reply }
     reply.answer.body += ", transport failure reason: \(Interruption(cause, at: .server).text)"
     if isGRPC, case .resetByPeer(let code) = cause {
       let isPastDeadline = callersTimeLimit.map { now - info.began >= $0 } ?? false

@@ -99,6 +99,8 @@ extension Exchange {
     var replay: [UInt8] = []
     var isReplayable = true
     var hasEnded = false
+    /// When the last part was taken from the client.
+    var movedAt: Instant = .zero
     /// Set for a body that is longer than most.
     var place: BodyPlace?
 

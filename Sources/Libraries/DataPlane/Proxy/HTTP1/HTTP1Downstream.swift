@@ -463,11 +463,18 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   // MARK: Memory
 
   var backlogs: [Backlog] {
-    guard output.pending > ProxyLimits.outputLowWater, phase == .exchange || phase == .tunnel, deadline != .distantFuture else {
+    guard phase == .exchange || phase == .tunnel, let exchange else { return [] }
+    let now = worker.loop.now
+    let standstill: Duration
+    if output.pending > ProxyLimits.outputLowWater, deadline != .distantFuture {
+      standstill = timeWithoutProgress - (deadline - now)
+    } else if exchange.attempt.upstream?.pendingOutput ?? 0 > ProxyLimits.outputLowWater {
+      standstill = now - exchange.body.movedAt
+    } else {
       return []
     }
-    let backlog = Backlog(standstill: timeWithoutProgress - (deadline - worker.loop.now)) { [self] in
-      exchange?.dropForMemory()
+    let backlog = Backlog(standstill: standstill, age: now - exchange.info.began) { [self] in
+      exchange.dropForMemory()
       wasAborted = true
       close()
     }

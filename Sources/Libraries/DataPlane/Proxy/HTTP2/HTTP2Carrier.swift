@@ -43,6 +43,9 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   var descriptor: Int32 { stream.descriptor }
   var localAddress: SocketAddress? { localAddressOf(stream.descriptor) }
 
+  /// The peer's kernel has all that was written.
+  var isDelivered: Bool { output.isEmpty && SocketMemory.unacknowledgedBytes(of: stream.descriptor) == 0 }
+
   // MARK: Reading
 
   func ready(_ readiness: Readiness) {

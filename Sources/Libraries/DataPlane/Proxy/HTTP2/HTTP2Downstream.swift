@@ -180,7 +180,8 @@ final class HTTP2Downstream: Downstream {
 
   var backlog: Backlog? {
     guard let stream, max(stream.pending, waitingCount) > ProxyLimits.outputLowWater else { return nil }
-    return Backlog(standstill: connection.worker.loop.now - max(movedAt, stream.movedAt)) { [self] in
+    let now = connection.worker.loop.now
+    return Backlog(standstill: now - max(movedAt, stream.movedAt), age: now - exchange.info.began) { [self] in
       guard self.stream === stream else { return }
       release()
       session.reset(stream, .enhanceYourCalm)

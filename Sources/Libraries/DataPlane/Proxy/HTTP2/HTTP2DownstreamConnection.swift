@@ -82,7 +82,13 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
 
   func drain() {
     session.shutDown()
+    watchDrain()
     flush()
+  }
+
+  /// A client that does not read while it is idle never confirms the first GOAWAY.
+  private func watchDrain() {
+    if caller.port.isDraining, requests.isEmpty, carrier?.isClosed == false { look(within: ProxyLimits.drainIdle) }
   }
 
   func close() {
@@ -125,6 +131,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
         isWatchingIdleConnection = true
         schedule(manager.idleTimeout)
       }
+      if session.isDraining { watchDrain() }
     }
     if spare.count < ProxyLimits.spareStreams, carrier?.isClosed == false {
       spare.append(request)
@@ -192,8 +199,12 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   }
 
   private func endIfIdle() {
-    let idle = caller.port.isDraining ? ProxyLimits.drainIdle : manager.idleTimeout
-    let rest = idleSince + idle - worker.loop.now
+    var rest = idleSince + manager.idleTimeout - worker.loop.now
+    if caller.port.isDraining {
+      // Behind the end of a download, the client has not seen the first GOAWAY, and may still send requests.
+      rest =
+        carrier?.isDelivered == true ? idleSince + ProxyLimits.drainIdle - worker.loop.now : min(rest, ProxyLimits.drainIdle)
+    }
     if rest <= .zero { session.finishShutdown() }
     isWatchingIdleConnection = true
     schedule(max(rest, ProxyLimits.idleCheckMin))

@@ -109,6 +109,10 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToIdempotentHead == true }
 
   func end(trailers: HeaderBlock?) {
+    if trailers?.decodedBytes ?? 0 > ProxyLimits.sharedTrailerBytes, !connection.isMesh, let stream = stream.take() {
+      session.reset(stream, .cancel)
+      return fail(soon: UpstreamFailure(.malformed(MessageError(.trailersTooLarge, status: 502))))
+    }
     requestIsWhole = true
     if let stream { session.end(stream, trailers: trailers) }
     if tunnelAnswerHasEnded { release() }

@@ -85,6 +85,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
       limits.streamWindow = ProxyLimits.streamWindowOfSite
       limits.limitsFlight = true
     }
+    if let known = worker.http2Upstreams.streamLimit(of: key) {
+      limits.streamsBeforeSettings = min(limits.streamsBeforeSettings, max(1, known))
+    }
     session = HTTP2Session(.client, limits: limits)
     openedAt = worker.loop.now
     silence = SilenceWatch(of: route != nil ? .site : isMesh ? .node : .application, keepAlive: terms.keepAlive, at: openedAt)

@@ -1,3 +1,4 @@
+import HTTP2
 import Primitives
 
 /// The HTTP/2 connections of one worker. Few of them: another is made only when the peer allows no more
@@ -19,6 +20,9 @@ struct HTTP2UpstreamPool {
     }
     return best
   }
+
+  /// As far as the connections to an endpoint know it.
+  func streamLimit(of key: UpstreamKey) -> UInt32? { connections[key]?.map(\.session.peerStreamLimit).min() }
 
   func burdened(for key: UpstreamKey) -> [HTTP2UpstreamConnection] {
     connections[key]?.filter { $0.hasRoom && $0.isBurdened } ?? []

@@ -11,14 +11,6 @@ extension ClientConnection {
   var backlogs: [Backlog] { [] }
 }
 
-/// A stream or connection with bytes in the node's memory that their receiver has not taken.
-struct Backlog {
-  /// The time since the receiver last took some.
-  let standstill: Duration
-  /// Ends the stream with an error, and frees the bytes.
-  let drop: () -> Void
-}
-
 /// Decides which clients a worker takes, and which idle connections and stalled streams it ends for them.
 final class LoadShedder {
   private unowned let worker: Worker
@@ -84,17 +76,12 @@ final class LoadShedder {
     }
   }
 
-  /// Ends the streams that have stalled longest. None is left standing while the node refuses requests.
   private func dropStalled() {
-    let level = worker.overload.level
-    guard level > .normal else { return }
-    let backlogs = worker.clientConnections.flatMap(\.backlogs)
-    let stalled = backlogs.count { $0.standstill >= OverloadLimits.stallTime }
     let allowed = worker.state.options.overload.backlogs(workers: worker.workerCount)
-    let surplus = level == .strained ? stalled - allowed : max(stalled, backlogs.count - allowed)
-    guard surplus > 0 else { return }
-    for backlog in backlogs.sorted(by: { $0.standstill > $1.standstill }).prefix(surplus) { backlog.drop() }
-    worker.counters.streamsDropped += UInt64(surplus)
+    let surplus = Backlog.surplus(of: worker.clientConnections.flatMap(\.backlogs), allowed: allowed, at: worker.overload.level)
+    guard !surplus.isEmpty else { return }
+    for backlog in surplus { backlog.drop() }
+    worker.counters.streamsDropped += UInt64(surplus.count)
     noteExhaustedMemory()
     // The gauge counts resident pages, free ones too.
     Allocator.returnFreePages()

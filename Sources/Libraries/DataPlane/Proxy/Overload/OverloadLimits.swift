@@ -24,8 +24,10 @@ public struct OverloadLimits: Sendable, Hashable {
   static let backlogShare: Int = 20
   /// What a stream with a backlog holds at most: its window and its send buffer.
   static let backlogBytes: Int = 320 << 10
-  /// Such a stream has stalled when its receiver has taken nothing for so long.
+  /// Such a stream has stalled when its receiver has taken nothing for so long, and for this share of the stream's last minute.
   static let stallTime: Duration = .seconds(1)
+  static let stallShare: Double = 2 / 3
+  static let backlogMemory: Duration = .seconds(60)
   /// In the access log.
   static let droppedDetails: String = "overload_stalled_stream"
   /// Descriptors kept from clients: links of a large cluster, the disk, and upstream connections of the requests under way. Of few

@@ -79,7 +79,7 @@ extension TCPForwarding {
 
   var backlogs: [Backlog] {
     guard (server as? UpstreamTunnel)?.isPaused == true else { return [] }
-    let backlog = Backlog(standstill: now - lastMoved) { [self] in
+    let backlog = Backlog(standstill: now - lastMoved, age: now - began) { [self] in
       flags.insert(.overloadManager)
       termination = OverloadLimits.droppedDetails
       close()

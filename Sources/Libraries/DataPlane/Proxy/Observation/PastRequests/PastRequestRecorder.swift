@@ -193,7 +193,7 @@ struct PastRequestRecorder {
     let failure =
       switch outcome {
       case .connectFailed: exchange.info.transportFailure.replacing("_", with: " ")
-      case .notProcessed: cause ?? "the workload had left its node"
+      case .notProcessed: cause ?? "its node could not hand it to the workload"
       case .reset: cause ?? "the connection was closed before an answer"
       case .nodeLost: "the connection to its node was lost before an answer"
       case .perTryTimeout: "no answer within the time of one try"

@@ -1,0 +1,26 @@
+import Primitives
+
+/// A stream or connection with bytes in the node's memory that their receiver has not taken.
+struct Backlog {
+  /// The time since the receiver last took some.
+  let standstill: Duration
+  let age: Duration
+  /// Ends the stream with an error, and frees the bytes.
+  let drop: () -> Void
+
+  /// The part of its recent life for which it has stood still. Behind the kernel's buffers, a slow reader also seems to pause for
+  /// seconds, but it has come back before.
+  var stillShare: Double { standstill / max(min(age, OverloadLimits.backlogMemory), .milliseconds(1)) }
+
+  var isStalled: Bool { standstill >= OverloadLimits.stallTime && stillShare >= OverloadLimits.stallShare }
+
+  /// Those that have to go while memory is short. No stalled one stays while the node refuses requests.
+  ///
+  /// - Parameter allowed: so many hold little of the memory.
+  static func surplus(of all: [Backlog], allowed: Int, at level: OverloadManager.Level) -> [Backlog] {
+    guard level > .normal else { return [] }
+    let stalled = all.filter(\.isStalled).sorted { $0.standstill > $1.standstill }
+    if level == .strained { return Array(stalled.dropLast(allowed)) }
+    return stalled + all.filter { !$0.isStalled }.sorted { $0.stillShare > $1.stillShare }.dropLast(allowed)
+  }
+}
