@@ -118,6 +118,7 @@ import Testing
     let origin = Origin { origin, _ in origin.awaitPermission() }
     let counted = await blocking {
       let wire = Wire.connect(port: origin.port)
+      origin.awaitConnection()
       wire.send([UInt8](repeating: 1, count: 60_000))
       var sockets = SocketMemory()
       return withExtendedLifetime(wire) { sockets.bytes(within: 0, clock: EventLoop.monotonicNow) }
