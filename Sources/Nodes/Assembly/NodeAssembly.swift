@@ -126,7 +126,7 @@ extension NodeParts {
 
   func snapshots(
     _ layout: SnapshotPublisher.Layout, _ features: ServedFeatures, for proxy: ProxyRuntime, _ cluster: ClusterRuntime,
-    waking discovery: Wakeup
+    waking readers: [Wakeup]
   ) -> SnapshotPublisher {
     let ports = PortLog(log)
     let capture = CaptureFeed(node: node.name, rules: features.hostCapture, units: features.attachedUnits)
@@ -136,9 +136,8 @@ extension NodeParts {
       features.guardObjects, TrialFeed(cluster.local), features.confinement, sites, features.releases, features.keyServers,
       features.logins, features.movingAddresses, capture, ChallengeFeed(),
     ]
-    let subscribers: [any SnapshotSubscriber] = [
-      capture, features.movingAddresses, features.keyServers, features.sites, discovery,
-    ]
+    let subscribers: [any SnapshotSubscriber] =
+      [capture, features.movingAddresses, features.keyServers, features.sites] + readers
     return SnapshotPublisher(
       cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, inputs: inputs, subscribers: subscribers,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },

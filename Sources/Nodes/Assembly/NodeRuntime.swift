@@ -24,7 +24,8 @@ actor NodeRuntime {
   nonisolated let snapshots: SnapshotPublisher
   nonisolated let features: ServedFeatures
   nonisolated let reach: ObjectReach
-  nonisolated let newSnapshot: Wakeup = .init()
+  nonisolated let discoveryWakeup: Wakeup = .init()
+  private nonisolated let xdsWakeup: Wakeup = .init()
   private nonisolated let actors: [any MeshActor]
   nonisolated let ownTraffic: TrafficRecorder
   nonisolated let meshTraffic: TrafficCollection
@@ -90,7 +91,7 @@ actor NodeRuntime {
       let layout = try parts.proxyLayout()
       proxy = try parts.proxy(layout, seed: seeds.next())
       features = parts.features(layout.settings, for: proxy, cluster)
-      snapshots = parts.snapshots(layout, features, for: proxy, cluster, waking: newSnapshot)
+      snapshots = parts.snapshots(layout, features, for: proxy, cluster, waking: [discoveryWakeup, xdsWakeup])
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
@@ -132,7 +133,8 @@ actor NodeRuntime {
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }
     xds = XDSServer(
-      workloads: workloads, identities: identities, snapshots: snapshots, traffic: ownTraffic, nodeAddress: node.address)
+      workloads: workloads, identities: identities, snapshots: snapshots, newSnapshot: xdsWakeup, traffic: ownTraffic,
+      nodeAddress: node.address)
     preparation.set { [weak self] in try await self?.prepareWorkloads() }
     tasks.append(Task { [cluster] in await Self.follow(linkEvents, cluster, LinkLog(log)) })
   }

@@ -13,7 +13,7 @@ actor DiscoveryRole: NodeComponent {
 
   /// Rounds follow snapshots and not changes, because only the compiler knows the new services of a change.
   func run() async {
-    await Reconciler(node.access, holding: .discovery, wakeup: node.newSnapshot).run {
+    await Reconciler(node.access, holding: .discovery, wakeup: node.discoveryWakeup).run {
       do { try await node.discovery.settleAddresses() } catch { node.log.warning("allocating service addresses: \(error)") }
       let lagging = await node.discovery.nodesOutOfStep()
       if lagging != outOfStep, !lagging.isEmpty {

@@ -95,7 +95,7 @@ extension ProcessTests {
 extension SnapshotPublisher {
   /// A round that blocks the actor, as no accepted object can make one.
   fileprivate func stall(at view: ClusterView, until release: DispatchSemaphore) {
-    crashWatch?.roundBegan(with: view.control)
+    crashWatch?.roundBegan(with: view.control, isTrial: false)
     release.wait()
   }
 }

@@ -25,6 +25,7 @@ public actor XDSServer {
   private let workloads: LocalWorkloads
   private let identities: CertificateManager
   private let snapshots: SnapshotPublisher
+  private let newSnapshot: Wakeup
   private let traffic: TrafficRecorder
   private let nodeAddress: String
   private var clients: [ObjectIdentifier: Client] = [:]
@@ -33,12 +34,13 @@ public actor XDSServer {
   private var latestSubscriptions: [ResourceType: Subscription] = [:]
 
   public init(
-    workloads: LocalWorkloads, identities: CertificateManager, snapshots: SnapshotPublisher, traffic: TrafficRecorder,
-    nodeAddress: String
+    workloads: LocalWorkloads, identities: CertificateManager, snapshots: SnapshotPublisher, newSnapshot: Wakeup,
+    traffic: TrafficRecorder, nodeAddress: String
   ) {
     self.workloads = workloads
     self.identities = identities
     self.snapshots = snapshots
+    self.newSnapshot = newSnapshot
     self.traffic = traffic
     self.nodeAddress = nodeAddress
   }
@@ -58,8 +60,9 @@ public actor XDSServer {
 
   /// Sends each new snapshot to the clients, until it is cancelled.
   public func run() async {
-    for await _ in snapshots.publications.stream where !clients.isEmpty {
-      guard let inputs = await inputs() else { continue }
+    while !Task.isCancelled {
+      await newSnapshot.wait()
+      guard !Task.isCancelled, !clients.isEmpty, let inputs = await inputs() else { continue }
       let registrars = Set(await workloads.registrars)
       let isHardened = await snapshots.isHardened
       guard !clients.isEmpty else { continue }
@@ -174,7 +177,7 @@ public actor XDSServer {
       return call.end(.resourceExhausted, "a workload has at most \(XDSLimits.streamsPerWorkloadMax) discovery streams")
     }
     clients[ObjectIdentifier(call)] = Client(call: call, owner: owner, session: DiscoverySession(isDelta: isDelta))
-    if catalog == nil { snapshots.publications.continuation.yield() }
+    if catalog == nil { newSnapshot.signal() }
   }
 
   private func remove(_ id: ObjectIdentifier) {

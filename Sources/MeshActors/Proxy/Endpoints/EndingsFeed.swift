@@ -23,7 +23,7 @@ struct EndingsFeed {
   mutating func followAddresses(_ view: ClusterView) {
     floating.follow(view)
     if endings.holders.count > Self.holdersMax { endings.holders = [:] }
-    endings.holders.merge(floating.byAddress.mapValues { $0[0].node.string }) { $1 }
+    endings.holders.merge(floating.holders) { $1 }
   }
 
   /// Applies a change of the workloads. Returns whether it changes which endpoints are down, or are about to be.

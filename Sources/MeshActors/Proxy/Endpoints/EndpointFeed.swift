@@ -42,6 +42,6 @@ struct EndpointFeed {
 
   func complete(_ state: inout ProxyState, _ round: inout SnapshotRound) {
     state.endings = endings.endings
-    round.floatingHolders = endings.floating.byAddress.mapValues { $0[0].node.string }
+    round.floatingHolders = endings.floating.holders
   }
 }

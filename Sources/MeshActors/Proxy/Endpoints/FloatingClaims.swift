@@ -24,6 +24,9 @@ package struct FloatingClaims: Sendable {
   /// The body of a node's row for an address.
   package static func body(since milliseconds: UInt64) -> [UInt8] { StoredFact.bytes(milliseconds) }
 
+  /// The name of each address's holder.
+  var holders: [String: String] { byAddress.mapValues { $0[0].node.string } }
+
   /// The addresses that each holder has, sorted.
   var byHolder: [NodeName: [String]] {
     Dictionary(grouping: byAddress.sorted { $0.key < $1.key }) { $0.value[0].node }.mapValues { $0.map(\.key) }

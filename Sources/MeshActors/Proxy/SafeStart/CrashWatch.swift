@@ -58,10 +58,8 @@ public final class CrashWatch: Sendable {
 
   // MARK: Called by SnapshotPublisher
 
-  func roundBegan(_ round: SnapshotRound) { roundBegan(with: round.control, isTrial: round.trial != nil) }
-
   /// - Parameter isTrial: a death then blames no revision, since the restart ends the trial.
-  func roundBegan(with control: ControlState, isTrial: Bool = false) {
+  func roundBegan(with control: ControlState, isTrial: Bool) {
     cl_use_signal_stack()
     state.withLock { state in
       state.roundAge = .zero

@@ -44,8 +44,6 @@ public actor SnapshotPublisher {
   private var served: ServedSnapshot? { didSet { published.withLock { [served] in $0 = served } } }
   public nonisolated let crashWatch: CrashWatch?
   private var safeFeed: SafeFeed
-  /// Yields after each new `serving`, for one reader.
-  public nonisolated let publications = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The registry that `serving` was compiled from.
   private var servedRegistry: Registry?
   private var waiters: [UInt64: (awaited: Awaited, continuation: CheckedContinuation<Void, Never>)] = [:]
@@ -233,7 +231,7 @@ public actor SnapshotPublisher {
       control: control, rights: (followed?.control ?? view.control).rights,
       domains: WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain), workloads: workloads, contexts: contexts)
     for index in inputs.indices { inputs[index].begin(&round) }
-    crashWatch?.roundBegan(round)
+    crashWatch?.roundBegan(with: round.control, isTrial: round.trial != nil)
 
     var state = compile(&round, view)
     let plan = ListenerPlan(state, layout, workloads, open: served?.listeners ?? [])
@@ -254,7 +252,6 @@ public actor SnapshotPublisher {
     served = next
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     for subscriber in subscribers { subscriber.didAnnounce(round, compiler) }
-    publications.continuation.yield()
     if followed == nil { await cluster.report(revisionServed: state.snapshot.revision) }
     markServed(view.registry)
   }
