@@ -6,7 +6,10 @@ import Problems
 
 /// Runs the rounds of the `DiscoveryActor` while this node holds the role, and reports what they find.
 actor DiscoveryRole: NodeComponent {
+  private static let comparisonInterval: Duration = .seconds(5)
+
   private let node: NodeRuntime
+  private var nextComparison: ContinuousClock.Instant = .now
   private var outOfStep: [NodeName] = []
 
   init(node: NodeRuntime) { self.node = node }
@@ -15,18 +18,23 @@ actor DiscoveryRole: NodeComponent {
   func run() async {
     await Reconciler(node.access, holding: .discovery, wakeup: node.discoveryWakeup).run {
       do { try await node.discovery.settleAddresses() } catch { node.log.warning("allocating service addresses: \(error)") }
-      let lagging = await node.discovery.nodesOutOfStep()
-      if lagging != outOfStep, !lagging.isEmpty {
-        let seconds = DiscoveryActor.gracePeriod.components.seconds
-        node.log.warning(
-          "the registry of \(lagging.map(\.string).joined(separator: ", ")) differs from this node's for \(seconds) s")
-      }
-      outOfStep = lagging
-      return .after(.seconds(5))
+      if nextComparison <= .now { await compareRegistries() }
+      return .after(nextComparison - .now)
     } resign: {
       outOfStep = []
       await node.discovery.resign()
     }
+  }
+
+  private func compareRegistries() async {
+    let lagging: [NodeName] = await node.discovery.nodesOutOfStep()
+    if lagging != outOfStep, !lagging.isEmpty {
+      let seconds = DiscoveryActor.gracePeriod.components.seconds
+      node.log.warning(
+        "the registry of \(lagging.map(\.string).joined(separator: ", ")) differs from this node's for \(seconds) s")
+    }
+    outOfStep = lagging
+    nextComparison = .now + Self.comparisonInterval
   }
 
   func problems() async -> [Problem] {
