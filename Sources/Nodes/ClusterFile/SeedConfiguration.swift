@@ -37,9 +37,8 @@ public enum SeedConfiguration {
     var info = stat()
     guard stat(path, &info) == 0 else { throw FileError("\(path): \(String(cString: strerror(errno)))") }
     guard info.st_mode & S_IFMT == S_IFDIR else { return [path] }
-    guard access(path, R_OK) == 0 else { throw FileError("\(path): \(String(cString: strerror(errno)))") }
     var names: [String] = []
-    for name in fileNames(in: path) {
+    for name in try readDirectory(path) {
       let inside = "\(path)/\(name)"
       if depth > 0, stat(inside, &info) == 0, info.st_mode & S_IFMT == S_IFDIR {
         names += try files(at: inside, depth: depth - 1)

@@ -131,9 +131,12 @@ public func createDirectories(_ path: String) throws(FileError) {
 /// Whether something is at that path.
 public func fileExists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
-/// Sorted, and without the hidden ones; none where the directory cannot be read.
-public func fileNames(in directory: String) -> [String] {
-  guard let listing = opendir(directory) else { return [] }
+/// Like `readDirectory`, where a directory that cannot be read is as good as an empty one.
+public func fileNames(in directory: String) -> [String] { (try? readDirectory(directory)) ?? [] }
+
+/// The names in a directory, sorted and without the hidden ones.
+public func readDirectory(_ directory: String) throws(FileError) -> [String] {
+  guard let listing = opendir(directory) else { throw .last("\(directory): ") }
   defer { closedir(listing) }
   var names: [String] = []
   while let entry = readdir(listing) {
