@@ -91,8 +91,10 @@ import Testing
   }
 
   @Test func `a node's own rows are not saved`() throws {
-    let (registry, _) = try Self.owner("a", workloads: ["details", "reviews"])
+    var (registry, _) = try Self.owner("a", workloads: ["details", "reviews"])
     #expect(registry.keysOfOthers.isEmpty)
+    _ = registry.merge(try Self.owner("b", workloads: ["ratings"]).1, verify: Cluster.verify, at: .zero)
+    #expect(registry.rowCount == 5 && registry.keysOfOthers.map(\.owner.string) == ["b", "b"])
   }
 
   @Test func `saved bytes that are cut short give the rows before the cut`() throws {

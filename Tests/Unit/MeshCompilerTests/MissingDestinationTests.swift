@@ -99,6 +99,8 @@ import Testing
       let (mesh, objects) = (drawn.mesh(), drawn.objects())
       let text = mesh + objects
       try #require(!Fixture.changeSet(text).findings.hasErrors, "\(Fixture.changeSet(text).findings)")
+      teams = []
+      #expect(try !self.applied(text).hasErrors, "seed \(seed)")
       teams = drawn.teams()
       // The objects are new in half of the cases, and applied again in the others.
       let state = seed.isMultiple(of: 2) ? "" : objects
@@ -123,7 +125,8 @@ import Testing
       }
       try #require(sentences(applied).symmetricDifference(sentences(analyzed)) == [], "seed \(seed):\n\(text)")
       // A team may not write all of these objects, but may have them from before it was a team.
-      if teams.isEmpty { #expect(!applied.hasErrors) }
+      let ofOthers = applied.filter { finding in !teams.contains { finding.object.contains(" \($0)/") } }
+      #expect(!ofOthers.hasErrors, "seed \(seed)")
       sound += Fixture.changeSet(text).objects.count { object in
         [.virtualService, .httpRoute].contains(object.key.kind)
           && !Self.places(applied).contains { $0.hasPrefix("\(object.key) ") }
