@@ -212,9 +212,10 @@ import Testing
       try Self.places(deleted(entries[0], from: text)) == ["VirtualService a/site spec.http[0].route[0].destination.port"])
   }
 
-  @Test func `deleting the target of an alias warns of the routes to that alias`() throws {
+  @Test(arguments: ["web.c.svc.cluster.local", "Web.c.svc.cluster.local."])
+  func `deleting the target of an alias warns of the routes to that alias`(name: String) throws {
     let target = DrawnRoutes.object("Service", "web", "c", "ports: [{port: 80}]")
-    let alias = DrawnRoutes.object("Service", "alias", "a", "type: ExternalName, externalName: web.c.svc.cluster.local")
+    let alias = DrawnRoutes.object("Service", "alias", "a", "type: ExternalName, externalName: \(name)")
     let findings = try deleted(target, from: target + alias + Self.route(to: "alias", port: 80))
     #expect(findings.map(\.object) == ["VirtualService a/site"])
   }

@@ -199,6 +199,12 @@ import Traffic
     return listener.table.ports[0].virtualHosts[0].routes.map(\.name)
   }
 
+  @Test func `an externalName with a last dot is an alias`() throws {
+    let spec = "{type: ExternalName, externalName: \(Self.host("other"))., ports: [{port: 80, name: http}]}"
+    let snapshot = try mesh("{apiVersion: v1, kind: Service, metadata: {name: alias}, spec: \(spec)}")
+    #expect(try destination(snapshot, host: "alias") == Self.host("other"))
+  }
+
   @Test func `13. levels of DestinationRules do not inherit`() throws {
     let snapshot = try mesh(
       Self.istio(

@@ -66,7 +66,7 @@ struct NameCompiler {
     return NamedService(
       namespace: entry.service.namespace, exportTo: entry.exportTo, addresses: entry.service.addresses,
       ports: written.ports.map { .init(name: $0.name, transport: $0.transport.rawValue.lowercased(), number: $0.port) },
-      externalName: written.externalName.map { $0.lowercased().split(separator: ".").joined(separator: ".") },
+      externalName: written.externalName,
       instances: instances)
   }
 }

@@ -26,7 +26,7 @@ extension ServiceCatalog {
       return [
         Entry(
           service: compiled, targets: ports.map(\.targetPort),
-          source: service.externalName.map { .alias(of: $0.lowercased()) } ?? .workloads(selector: selector),
+          source: service.externalName.map { .alias(of: $0) } ?? .workloads(selector: selector),
           exportTo: Visibility.of(service, stored.object, reach: reach, settings.exportTo),
           definition: stored.key, created: stored.created, subjectAltNames: [],
           distribution: TrafficDistribution(stored.object.meta.annotations, service.trafficDistribution),

@@ -57,7 +57,7 @@ extension ServiceDirectory.Definition {
         host: host, namespace: key.namespace, origin: .kubernetesService,
         exportTo: Visibility.of(service, stored.object, reach: reach, defaults),
         ports: service.ports.filter { !$0.isUDP }.map { Int($0.port) },
-        udpPorts: service.ports.filter(\.isUDP).map { Int($0.port) }, aliasTarget: service.externalName?.lowercased())
+        udpPorts: service.ports.filter(\.isUDP).map { Int($0.port) }, aliasTarget: service.externalName)
     case .serviceEntry(let written):
       if reach?.trespasses(host) == true { return nil }
       let entry = reach?.confined(written) ?? written
@@ -116,7 +116,9 @@ extension ServiceDirectory.Definition {
       definition.host = "\(resource.name).\(resource.namespace).svc.\(domain)"
       definition.origin = isRegistered ? .registration : .kubernetesService
       definition.exportTo = exported(Visibility.written(in: resource.annotations), isRegistered ? [] : defaults.services)
-      definition.aliasTarget = spec["type"].text == "ExternalName" ? spec["externalName"].text?.lowercased() : nil
+      if spec["type"].text == "ExternalName" {
+        definition.aliasTarget = spec["externalName"].text.map(KubernetesService.canonical(externalName:))
+      }
     case "ServiceExport": definition.ports = nil
     default: break
     }

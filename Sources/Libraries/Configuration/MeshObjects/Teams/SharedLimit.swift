@@ -62,7 +62,7 @@ package enum SharedLimit: Sendable, CaseIterable {
     func names(_ addresses: [String]) -> [String] { addresses.filter { NameForm.isHost($0) && !AddressForm.isAddress($0) } }
     switch (self, object.spec) {
     case (.entryNames, .serviceEntry(let entry)): return numbered(entry.hosts.count + entry.endpoints.count)
-    case (.resolvedNames, .service(let service)): return names([service.externalName ?? ""].map { $0.lowercased() })
+    case (.resolvedNames, .service(let service)): return names([service.externalName ?? ""])
     case (.resolvedNames, .workloadEntry(let entry)): return names([entry.address.lowercased()])
     case (.resolvedNames, .endpoints(let written)):
       return names(written.groups.flatMap(\.addresses).map { $0.address.lowercased() })

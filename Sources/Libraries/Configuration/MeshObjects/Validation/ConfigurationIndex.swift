@@ -211,7 +211,7 @@ public struct ConfigurationIndex: Sendable {
   private func used(by object: MeshObject) -> [Name] {
     let key = object.key
     switch object.spec {
-    case .service(let service): return service.externalName.map { [.host($0.lowercased())] } ?? []
+    case .service(let service): return service.externalName.map { [.host($0)] } ?? []
     case .serviceExport: return [.host(resolve(key.name, key))]
     case .virtualService(let service):
       let connections = service.tls.flatMap(\.route) + service.tcp.flatMap(\.route)

@@ -14,9 +14,9 @@ extension KubernetesService: FieldDecodable {
         fields.path / "type", "'\(type.prefix(60))' is not one of \(Self.types.joined(separator: ", "))", hint: nearest)
     }
     let external = fields.string("externalName")
-    externalName = type == "ExternalName" ? external : nil
-    if let externalName, !NameForm.isHost(externalName.lowercased()) {
-      fields.error("externalName", "'\(externalName.prefix(80))' is not a host name")
+    externalName = type == "ExternalName" ? external.map(Self.canonical(externalName:)) : nil
+    if externalName != nil, let external, !NameForm.isHost(external.lowercased()) {
+      fields.error("externalName", "'\(external.prefix(80))' is not a host name")
     }
     if ports.isEmpty, externalName == nil, !addresses.contains("None"), !fields.report.hasErrors {
       fields.report.warning(fields.path / "ports", "without ports nobody can call it", hint: "write - port: with a number")
@@ -33,6 +33,10 @@ extension KubernetesService: FieldDecodable {
     wantsIPv6 = families.contains("IPv6") || policy == "PreferDualStack" || policy == "RequireDualStack"
     // Kubernetes owns this schema and adds to it; what is not read here does not describe the mesh.
     fields.ignoreUnread()
+  }
+
+  static func canonical(externalName name: String) -> String {
+    (name.hasSuffix(".") ? name.dropLast() : name[...]).lowercased()
   }
 
   private static let types = ["ClusterIP", "NodePort", "LoadBalancer", "ExternalName"]
