@@ -79,4 +79,17 @@ import Testing
     let found = (try? ImageReference(text)).map { "\($0.registry) \($0.repository) \($0.version)" } ?? ""
     #expect(found == expected)
   }
+
+  @Test(arguments: [
+    ("registry.test/shop/auth", "shop"), ("registry.test/shop/inner/auth", "inner"), ("registry.test/shopping/auth", nil),
+    ("registry.test/auth", nil), ("other.test/shop/auth", nil), ("shop/auth", "hub"),
+  ])
+  func `an entry of a pull Secret is sent only for the images below its path`(image: String, expected: String?) throws {
+    let entries = [
+      "registry.test/shop": "shop", "https://registry.test/shop/inner/": "inner", "https://index.docker.io/v1/": "hub",
+    ]
+    let text = entries.map { #""\#($0.key)": {"registrytoken": "\#($0.value)"}"# }.joined(separator: ", ")
+    let login = RegistryLogin(Array(#"{"auths": {\#(text)}}"#.utf8), for: try ImageReference(image))
+    #expect(login.registryToken == expected)
+  }
 }

@@ -135,7 +135,7 @@ struct ImagePull {
 }
 
 /// An image's entry in a pull Secret's `.dockerconfigjson`.
-private struct RegistryLogin {
+struct RegistryLogin {
   private let entry: JSONValue?
 
   init(_ configuration: [UInt8], for image: ImageReference) {
@@ -144,11 +144,17 @@ private struct RegistryLogin {
       return
     }
     // An entry may name a part of its registry. The longest that holds the image counts.
-    func rank(_ key: String) -> Int {
-      "\(image.registry)/\(image.repository)/".hasPrefix("\(key)/") ? key.count : 0
+    let own = entries.filter {
+      ImageReference.canonical(registry: $0.key) == image.registry
+        && image.repository.split(separator: "/").starts(with: Self.path(of: $0.key))
     }
-    let own = entries.filter { ImageReference.canonical(registry: $0.key) == image.registry }
-    entry = own.max { (rank($0.key), $1.key) < (rank($1.key), $0.key) }?.value
+    entry = own.max { (Self.path(of: $0.key).count, $1.key) < (Self.path(of: $1.key).count, $0.key) }?.value
+  }
+
+  /// As for the kubelet, the version in `https://index.docker.io/v1/` is no part of the path.
+  private static func path(of key: String) -> ArraySlice<Substring> {
+    let path = key.trimmingPrefix("https://").trimmingPrefix("http://").split(separator: "/").dropFirst()
+    return ["v1", "v2"].contains(path.first) ? path.dropFirst() : path
   }
 
   /// A refresh token of OAuth 2, as `docker login` keeps it for Azure's and other registries.
