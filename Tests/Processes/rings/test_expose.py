@@ -63,7 +63,8 @@ def test_each_job_is_one_command_and_keeps_the_others(door, others):
         assert " leads to " in said and "MESH0001" not in said, said
     assert len(JOBS) == 10 and "MESH0001" not in door.outcome("analyze", "-A")[1]
     assert [door.ask(f"https://{name}.{zone}/").status for name in ("app", "nas")] == [200, 200]
-    for url, place in [(f"https://www.shop.{zone}/a?b", f"{shop}/a?b"), (f"http://shop.{zone}/a?b", f"{shop}/a?b")]:
+    for url, place in [(f"https://www.shop.{zone}/a?b", f"{shop}/a?b"), (f"http://shop.{zone}/a?b", f"{shop}/a?b"),
+                       (f"http://shop.{zone}/files/a", f"{shop}/files/a")]:
         reply = door.ask(url, "POST")
         assert (reply.status, reply.headers["location"]) == (308, place)
     for path, seen in [("/files/a", "/a"), ("/files", "/"), ("/filesystem", "/filesystem")]:

@@ -166,7 +166,7 @@ import Testing
     #expect(snapshot.routes("reviews", 9080).map(\.name) == ["default"])
   }
 
-  @Test func `only the alternatives that match everything move last`() throws {
+  @Test func `an alternative that matches everything stays before the later rules of its object`() throws {
     let spec = """
       hosts: ['*']
       gateways: [gw]
@@ -181,7 +181,7 @@ import Testing
     let ingress = try Fixture.workload(nil, labels: ["istio": "ingressgateway"], isGateway: true)
     let text = Fixture.object("Gateway", "gw", spec: gateway) + Fixture.object("VirtualService", "v", spec: spec)
     let (snapshot, _) = try Fixture.compile(text, reviewsWorkloads() + [ingress])
-    #expect(snapshot.gateways.first?.table.routes("x", 8080).map(\.name) == ["mixed", "later", "mixed"])
+    #expect(snapshot.gateways.first?.table.routes("x", 8080).map(\.name) == ["mixed", "mixed", "later"])
   }
 
   @Test func `a gateway server with a namespace admits rules of that namespace only`() throws {

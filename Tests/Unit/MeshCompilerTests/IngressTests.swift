@@ -63,6 +63,12 @@ import Testing
     #expect(routes(try compile(Self.ingress(everywhere)).snapshot, "y.com").last == "* 80||b")
   }
 
+  @Test func `a pattern that matches everything hides no shorter path`() throws {
+    let paths = [Self.path("/*", "ImplementationSpecific", "b"), Self.path("/", "Exact")]
+    let spec = "rules:\n- host: x.com\n  http:\n    paths: [\(paths.joined(separator: ", "))]"
+    #expect(routes(try compile(Self.ingress(spec)).snapshot, "x.com") == ["=/ 80||a", "* 80||b"])
+  }
+
   @Test func `a port may be named, and what does not exist is no route`() throws {
     let paths = [
       Self.path("/a", "Exact", "a", "{name: admin}"), Self.path("/b", "Exact", "a", "{name: none}"),

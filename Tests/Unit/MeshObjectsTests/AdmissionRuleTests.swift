@@ -253,13 +253,18 @@ import Testing
     #expect(!changes.hasErrors && changes.findings.contains { $0.code == code && $0.line > 0 }, "\(changes.findings)")
   }
 
+  @Test(arguments: ["{uri: {prefix: /}}", "{uri: {regex: '.*'}}", "{uri: {exact: /b}}, {uri: {prefix: /}}"])
+  func `a rule behind one that matches everything is reported at gateways too`(match: String) {
+    let spec =
+      "hosts: [a]\ngateways: [g]\nhttp:\n- match: [\(match)]\n\(Self.route)\n- match: [{uri: {prefix: /a}}]\n\(Self.route)"
+    #expect(Fixture.changeSet(document("VirtualService", spec)).findings.contains { $0.code == "IST0130" })
+  }
+
   @Test(arguments: [
     "hosts: [a]\nhttp:\n- match: [{uri: {prefix: /a}, method: {exact: GET}}]\n\(route)\n- match: [{uri: {prefix: /ab}}]\n\(route)",
     "hosts: [a]\nhttp:\n- match: [{uri: {prefix: /ab}}]\n\(route)\n- match: [{uri: {prefix: /a}}]\n\(route)",
     "hosts: [a]\nhttp:\n- match: [{uri: {prefix: /a}}]\n\(route)\n- match: [{uri: {prefix: /ab}, ignoreUriCase: true}]\n\(route)",
     "hosts: [a]\nhttp:\n- match: [{uri: {prefix: /a}}]\n\(route)\n- match: [{uri: {exact: /a/b}}]\n\(route)",
-    // Gateways ask for everything last.
-    "hosts: [a]\ngateways: [g]\nhttp:\n- match: [{uri: {prefix: /}}]\n\(route)\n- match: [{uri: {prefix: /a}}]\n\(route)",
     "hosts: [a]\nhttp:\n- match: [{port: 1}]\n\(route)\n\(item)",
     "hosts: [a]\ntcp:\n- match: [{port: 1}]\n\(route)\n\(item)",
   ])

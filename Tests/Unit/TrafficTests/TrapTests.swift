@@ -178,12 +178,12 @@ import Traffic
     #expect(names == ["a", "b"])
   }
 
-  @Test func `12. catch-alls move last at gateways`() throws {
+  @Test func `12. at gateways, catch-alls move behind the rules of other objects`() throws {
     let all = "{name: all, \(Self.toWeb)}"
     let names = try gatewayRoutes(
       "\(all), {name: a, match: [{uri: {prefix: /a}}], \(Self.toOther)}",
       "{name: b, match: [{uri: {exact: /b}}], \(Self.toOther)}")
-    #expect(names == ["a", "b", "all"])
+    #expect(names == ["b", "all", "a"])
   }
 
   /// Names of the routes at a gateway that two objects bind the same host to.

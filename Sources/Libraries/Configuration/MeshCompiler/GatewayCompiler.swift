@@ -205,7 +205,7 @@ struct GatewayCompiler {
       host, port: site.port, domains: [host], scope: site.scope, rules: entries, client: client, pool: &pool,
       queries: { routing.flatMap { compiler.queries($0.http, at: place) } },
       compile: { [compiler] answers in
-        Self.catchAllsLast(routing.flatMap { compiler.routes($0.http, at: place) { answers[$0] } })
+        Self.merged(routing.map { compiler.routes($0.http, at: place) { answers[$0] } })
       })
   }
 
@@ -297,18 +297,19 @@ struct GatewayCompiler {
     hosts(of: entry, ServerHosts(item, among: [item], teams: settings.teams), wanted: wanted)
   }
 
-  /// Alternatives that match everything move to the end, in their order; each alternative counts for itself.
-  private static func catchAllsLast(_ routes: [Route]) -> [Route] {
+  /// Each object keeps its order. From its first alternative that matches everything on, it stands behind the others' narrower rules.
+  private static func merged(_ objects: [[Route]]) -> [Route] {
     var first: [Route] = []
     var last: [Route] = []
-    for route in routes {
-      var narrow = route
-      narrow.matches = route.matches.filter { !$0.isCatchAll }
+    for routes in objects {
+      let index = routes.firstIndex { $0.matches.isEmpty || $0.matches.contains(where: \.isCatchAll) } ?? routes.count
+      first += routes[..<index]
+      guard var wide = routes[index...].first else { continue }
+      var narrow = wide
+      narrow.matches = Array(wide.matches.prefix { !$0.isCatchAll })
       if !narrow.matches.isEmpty { first.append(narrow) }
-      if narrow.matches.count == route.matches.count && !route.matches.isEmpty { continue }
-      var wide = route
-      wide.matches = route.matches.filter(\.isCatchAll)
-      last.append(wide)
+      wide.matches.removeFirst(narrow.matches.count)
+      last += [wide] + routes[(index + 1)...]
     }
     return first + last
   }

@@ -1,12 +1,12 @@
 /// Rules of a VirtualService that no request reaches, and matches that an earlier one takes everything from (Istio, IST0130, IST0131).
 enum RuleReachability {
-  static func check(_ service: VirtualService, onMeshOnly: Bool, into report: inout Report) {
-    checkHTTP(service.http, onMeshOnly: onMeshOnly, into: &report)
+  static func check(_ service: VirtualService, into report: inout Report) {
+    checkHTTP(service.http, into: &report)
     check(service.tls.map(\.match), at: .spec / "tls", into: &report)
     check(service.tcp.map(\.match), at: .spec / "tcp", into: &report)
   }
 
-  private static func checkHTTP(_ routes: [VirtualService.HTTPRoute], onMeshOnly: Bool, into report: inout Report) {
+  private static func checkHTTP(_ routes: [VirtualService.HTTPRoute], into report: inout Report) {
     var catchAll: Int?
     var seen: Set<VirtualService.HTTPMatch> = []
     /// Matches on a prefix, with where they stand.
@@ -28,15 +28,14 @@ enum RuleReachability {
         if let earlier = prefixes.first(where: { $0.match.covers(match) }) {
           reportIneffective(place, "\(earlier.place) takes all that it matches", into: &report)
         }
-        if case .prefix? = match.uri, onMeshOnly || !match.isEverything, prefixes.count < comparedMax {
+        if case .prefix? = match.uri, prefixes.count < comparedMax {
           prefixes.append((match, place))
         }
       }
       if repeated > 0 && repeated == route.match.count {
         report.warning(path, "never reached: earlier rules have all of its matches", code: Finding.Code.unreachableRule)
       }
-      // Gateways ask what matches everything last, but for a route without any match.
-      if route.match.isEmpty || onMeshOnly && route.match.contains(where: \.isEverything) { catchAll = index }
+      if route.matchesEverything { catchAll = index }
     }
   }
 
@@ -75,6 +74,10 @@ enum RuleReachability {
   }
 }
 
+extension VirtualService.HTTPRoute {
+  var matchesEverything: Bool { match.isEmpty || match.contains(where: \.isEverything) }
+}
+
 extension VirtualService.HTTPMatch {
   /// The match as far as it decides.
   fileprivate var unnamed: Self {
@@ -83,8 +86,7 @@ extension VirtualService.HTTPMatch {
     return match
   }
 
-  /// A path that begins with `/`, and nothing else.
-  fileprivate var isEverything: Bool { uri == .prefix("/") && asksOnlyForPath }
+  fileprivate var isEverything: Bool { [nil, .prefix("/"), .regex(".*")].contains(uri) && asksOnlyForPath }
 
   var asksOnlyForPath: Bool {
     scheme == nil && method == nil && authority == nil && headers.isEmpty && withoutHeaders.isEmpty

@@ -11,12 +11,11 @@ enum VirtualServiceRules {
     checkGateways(service.gateways, at: .spec / "gateways", into: &report)
     if isDelegate { checkDelegate(service, into: &report) }
     let appliesToMesh = appliesToMesh(service)
-    let onMeshOnly = service.gateways.allSatisfy { $0 == "mesh" }
     for (index, route) in service.http.enumerated() {
       let path = (FieldPath.spec / "http")[index]
       HTTPRouteRules(path: path, isDelegate: isDelegate, appliesToMesh: appliesToMesh).check(route, into: &report)
     }
-    RuleReachability.check(service, onMeshOnly: onMeshOnly, into: &report)
+    RuleReachability.check(service, into: &report)
     checkTLS(service, into: &report)
     checkTCP(service, into: &report)
     ObjectRules.checkExportTo(service.exportTo, namespace: namespace, into: &report)

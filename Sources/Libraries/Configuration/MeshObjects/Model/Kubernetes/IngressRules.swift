@@ -106,8 +106,11 @@ package struct IngressRules {
     let length: Int
     let isExact: Bool
 
-    /// The longer path first, and the exact one of two that are as long.
-    func comesBefore(_ other: Route) -> Bool { length == other.length ? isExact && !other.isExact : length > other.length }
+    /// The longer path first, and the exact one of two that are as long. A pattern such as `/*` comes last, however long it is.
+    func comesBefore(_ other: Route) -> Bool {
+      if rule.matchesEverything != other.rule.matchesEverything { return other.rule.matchesEverything }
+      return length == other.length ? isExact && !other.isExact : length > other.length
+    }
   }
 
   private func routes(_ ingress: Ingress, namespace: String) -> [(host: String, routes: [Route])] {
