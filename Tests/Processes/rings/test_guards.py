@@ -61,6 +61,22 @@ def test_a_last_route_that_answers_404_refuses_only_a_path_that_climbs(lab):
         assert [status(lab, f"/projects/{name}") for name in ("group%2Fname", "..%2Fadmin", "%2Fsecret")] == [200, 400, 400]
 
 
+@pytest.mark.parametrize(("rest", "climbing"), [([], 400), ([to("blog")], 400), ([to("site")], 200)], ids=["none", "another application", "the same"])
+def test_no_spelling_leads_to_a_page_that_no_route_publishes(lab, rest, climbing):
+    inner = under("/docs/", {**to("site"), "rewrite": {"uri": "/public/docs/"}})
+    with lab.applied(DOOR, at_door("default/a", under("/hooks/", to("site")), inner, *rest)):
+        for path in ["/hooks/..%2fadmin/", "/hooks/%2e%2e%2fadmin/", "/hooks/..;/admin", "/hooks/..%252fadmin"]:
+            assert status(lab, path) == climbing, path
+        assert [status(lab, path) for path in ("/hooks/a%2Fb", "/hooks//a;v=1", "/hooks/a/..%2fb", "/docs/a%2Fb", "/docs/..%2fadmin")] == [200] * 4 + [400]
+        explained = lab.command("explain", "--gateway", "8080", "http://a.test/hooks/..%2fadmin/", check=False)
+        assert ("may read the path" in explained) == (climbing == 400)
+
+
+def test_no_spelling_leaves_the_only_path_of_an_http_route(lab):
+    with lab.applied(api_gateway("default/edge", {"name": "all"}), http_route("default/a", "a.test", rule("/hooks"))):
+        assert [status(lab, path, port=API_PORT) for path in ("/hooks/a", "/admin", "/hooks/..%2fadmin")] == [200, 404, 400]
+
+
 def test_no_spelling_leads_past_a_filter_that_one_route_switches_off(lab):
     authorizer = {"@type": "type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz", "http_service": {
         "server_uri": {"uri": "guard", "cluster": "outbound|80||guard.default.svc.cluster.local", "timeout": "60s"}}}

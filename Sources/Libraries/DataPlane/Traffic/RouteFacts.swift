@@ -11,7 +11,7 @@ public struct RouteFacts: Hashable, Sendable {
   public var changesResponse = false
   /// Requests of a session go to one endpoint.
   public var hasSession = false
-  /// Some route of its host has an access control of its own.
+  /// Some route of its host has an access control of its own, or a gateway has to look at the readings of its path.
   public var isGuarded = false
 
   public static let none = RouteFacts()

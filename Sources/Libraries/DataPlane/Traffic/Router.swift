@@ -43,7 +43,10 @@ public enum Router {
     }
     var context = RequestContext(port: gateways[index].port, isHTTPS: isHTTPS)
     context.claims = claims
-    return route(request, context, in: gateways[index].table, random: &random, facts: &facts)
+    let plan = route(request, context, in: gateways[index].table, random: &random, facts: &facts)
+    // At a gateway, the absence of a route keeps clients from a page too.
+    if !facts.isGuarded { facts.isGuarded = request.withBytes { !PathReadings.isPlain($0.extracting(request.path)) } }
+    return plan
   }
 
   /// The Gateway whose route a request takes at a listener that several share, an index into `GatewayListener.gateways`; nil: there is

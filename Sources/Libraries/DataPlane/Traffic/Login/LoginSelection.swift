@@ -116,12 +116,4 @@ public struct LoginSelection {
 
 extension Route {
   fileprivate var matchesClaims: Bool { matches.contains { $0.headers.contains { !$0.claim.isEmpty } } }
-
-  /// To the same applications, with the same headers.
-  fileprivate func forwards(like other: Route) -> Bool {
-    func ends(_ route: Route) -> [String: HeaderOperations] {
-      Dictionary(route.destinations.map { ($0.clusterName, $0.requestHeaders) }) { first, _ in first }
-    }
-    return requestHeaders == other.requestHeaders && ends(self) == ends(other)
-  }
 }

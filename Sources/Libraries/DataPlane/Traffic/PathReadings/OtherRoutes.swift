@@ -10,6 +10,8 @@ public struct OtherRoutes {
   private(set) var leavesRoutes: Bool = false
   /// Some reading has the segment `..`.
   private(set) var climbs: Bool = false
+  /// A hidden `..` may lead to a page of the application that no route publishes.
+  public private(set) var leavesPublishedPaths: Bool = false
   private let own: RouteReference
   private let host: HostRoutes
 
@@ -36,14 +38,32 @@ public struct OtherRoutes {
       // Behind a rewrite, `..` leads to a place that the gateway has no name for.
       if !readings.isComplete || readings.climbs && rewrites {
         addAll()
+        leavesPublishedPaths = isConfined
         return
       }
       for reading in readings.paths + (start == path ? [] : [start]) where search.head.setTarget(reading) {
         let found = search.route()
         add(found)
         addLenientReading(of: reading, on: found, &search)
+        if readings.climbs, isConfined, !publishesAlike(found) { leavesPublishedPaths = true }
       }
     }
+  }
+
+  /// Whether the client chooses a path within a part of the application. An exact match or a whole new path leaves it no choice.
+  private var isConfined: Bool {
+    let route: Route = host.routes[own.route]
+    return switch (route.pathMatch(own.match), route.rewrite?.uri) {
+    case (.exact, _), (.regex, .replace), (nil, nil): false
+    case (_, .replace(let replacement)): replacement != [ASCII.slash]
+    case (.regex, nil), (_, .regex): true
+    case (.prefix(let text), nil), (.segmentPrefix(let text), nil): text.count > 1
+    }
+  }
+
+  private func publishesAlike(_ other: RouteReference?) -> Bool {
+    guard let route = other.map({ host.routes[$0.route] }) else { return false }
+    return route.rewrite?.uri == nil && route.forwards(like: host.routes[own.route])
   }
 
   private struct Search {
@@ -157,6 +177,14 @@ extension Route {
     origin?.namespace == other.origin?.namespace || origin?.kind == InsertedRoute.kind
       || destinations.contains { own in other.destinations.contains { $0.clusterName == own.clusterName } }
   }
+
+  /// To the same applications, with the same headers.
+  func forwards(like other: Route) -> Bool {
+    func ends(_ route: Route) -> [String: HeaderOperations] {
+      Dictionary(route.destinations.map { ($0.clusterName, $0.requestHeaders) }) { first, _ in first }
+    }
+    return requestHeaders == other.requestHeaders && ends(self) == ends(other)
+  }
 }
 
 extension RequestHead {
@@ -181,7 +209,7 @@ extension Explanation {
     context.claims = claims
     guard verdict.kind != .denied, let route = Router.find(head, context, in: listener.table)?.route else { return }
     let others = OtherRoutes(of: head, on: route, in: listener.table, isHTTPS: isHTTPS, claims)
-    if others.haveStricterRoute || listener.hasOtherPolicies(at: others, than: route) { refuseAmbiguousPath() }
+    if others.haveStricterRoute || listener.refuses(others, beside: route) { refuseAmbiguousPath() }
   }
 
   mutating func refuseAmbiguousPath() {
@@ -192,8 +220,9 @@ extension Explanation {
 }
 
 extension GatewayListener {
-  /// Whether one of these routes belongs to a Gateway with policies that the request's own Gateway lacks.
-  public func hasOtherPolicies(at others: OtherRoutes, than own: RouteReference) -> Bool {
+  /// Whether a reading leaves what the gateway publishes, or has a route of a Gateway with policies that the request's own lacks.
+  public func refuses(_ others: OtherRoutes, beside own: RouteReference) -> Bool {
+    if others.leavesPublishedPaths { return true }
     if accessByGateway.isEmpty { return false }
     func policies(of route: RouteReference) -> AccessPolicies {
       var found = gateway(of: route).map { accessByGateway[$0] } ?? access

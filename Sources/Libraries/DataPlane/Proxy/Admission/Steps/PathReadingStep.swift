@@ -10,7 +10,7 @@ enum PathReadingStep {
     let listener: GatewayListener? =
       exchange.isGateway ? exchange.caller.gateway(in: exchange.state).map { exchange.snapshot.gateways[$0] } : nil
     let isAmbiguous: Bool =
-      others.haveStricterRoute || listener?.hasOtherPolicies(at: others, than: own) == true
+      others.haveStricterRoute || listener?.refuses(others, beside: own) == true
       || haveOtherFilters(others, than: exchange)
     return isAmbiguous ? .refused(.ambiguousPath) : .passed
   }
@@ -21,7 +21,7 @@ enum PathReadingStep {
     let isHTTPS: Bool = exchange.isGateway ? exchange.caller.isTLS : exchange.routeContext.isHTTPS
     let others = OtherRoutes(
       of: exchange.head, on: own, in: table, isHTTPS: isHTTPS, exchange.pipeline?.gateway.claims)
-    return others.references.isEmpty ? nil : others
+    return others.isEmpty ? nil : others
   }
 
   /// EnvoyFilters switch authorizers, scripts and rate limits on and off by route.
