@@ -117,6 +117,13 @@ class Echo(BaseHTTPRequestHandler):
         return is_parsed
 
     def do_GET(self) -> None:
+        if "upgrade" in self.headers:
+            self.wfile.write(b"HTTP/1.1 101 -\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n")
+            self.close_connection = True
+            with contextlib.suppress(ConnectionError):
+                while data := self.rfile.read1():
+                    self.wfile.write(data)
+            return
         is_refused = self.server.name == "guard" and "x-pass" not in self.headers
         fields = sorted([name.lower(), value] for name, value in self.headers.items())
         body = b"refused" if is_refused else json.dumps({"application": self.server.name, "path": self.path, "headers": fields}).encode()

@@ -1,10 +1,13 @@
 """Access controls where two features meet. test_guard_properties.py draws further combinations."""
 
+import contextlib
 import json
 import os
 import pathlib
 import re
 import signal
+import socket
+import ssl
 import subprocess
 
 import needs
@@ -329,6 +332,71 @@ def test_a_preflight_that_the_gateway_answers_passes_rules_on_who_the_client_is(
     asking = {"origin": "https://b.test", "access-control-request-method": "PUT"}
     with lab.applied(DOOR, policy, at_door("default/a", under("/api", {**to("site"), **cors}), to("site"))):
         assert [lab.get(ISTIO_PORT, "a.test", path, asking, "OPTIONS").status for path in ("/api", "/")] == [200, 403]
+
+
+@contextlib.contextmanager
+def request_sent(lab, host, fields="", port=ISTIO_PORT, tls=None):
+    client = socket.create_connection((lab.address, port), timeout=60)
+    with tls.wrap_socket(client, server_hostname=host) if tls else client as client:
+        client.sendall(f"GET / HTTP/1.1\r\nhost: {host}\r\n{fields}\r\n".encode())
+        yield client
+
+
+@contextlib.contextmanager
+def websocket(lab, host, fields="", **way):
+    """Yields a function that says whether it still works."""
+    def works():
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
+            client.sendall(b"ping")
+            return client.recv(100) == b"ping"
+        return False
+
+    with request_sent(lab, host, f"connection: upgrade\r\nupgrade: websocket\r\n{fields}", **way) as client:
+        assert client.recv(1000).startswith(b"HTTP/1.1 101")
+        yield works
+
+
+def test_a_stream_ends_with_its_route_and_with_no_other(lab):
+    by_header = {"match": [{"headers": {"x-way": {"exact": "b"}}}], "headers": {"request": {"remove": ["x-way"]}}, **to("site")}
+    with lab.applied(DOOR, at_door("default/b", by_header, host="b.test"), at_door("default/c", to("site"), host="c.test")):
+        lab.apply(leaving := at_door("default/a", to("site")))
+        with websocket(lab, "a.test") as first, websocket(lab, "b.test", "x-way: b\r\n") as second, websocket(lab, "c.test") as third:
+            lab.apply(at_door("default/c", to("blog"), host="c.test"))
+            assert first()
+            lab.delete(leaving)
+            assert [first(), second(), third()] == [False, True, True]
+
+
+def test_a_stream_ends_with_its_tls_server(lab):
+    def door(name):
+        server = {"port": {"number": 8443, "name": "https", "protocol": "HTTPS"}, "hosts": [f"{name}.test"], "tls": {"mode": "SIMPLE", "credentialName": "own"}}
+        return made("Gateway", f"default/{name}", {"selector": AT_GATEWAY["matchLabels"], "servers": [server]})
+
+    needs.programs("openssl")
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=door",
+                    "-addext", "subjectAltName=DNS:a.test,DNS:b.test", "-keyout", "tls.key", "-out", "tls.crt"], cwd=lab.directory, check=True, capture_output=True)
+    secret = {**made("Secret", "istio-system/own"), "stringData": {name: pathlib.Path(lab.directory, name).read_text() for name in ("tls.crt", "tls.key")}}
+    way = {"port": 8443, "tls": ssl.create_default_context(cafile=f"{lab.directory}/tls.crt")}
+    with lab.applied(secret, door("b"), routes("default/both", ["a.test", "b.test"], ["a", "b"], to("site"))):
+        lab.apply(door("a"))
+        with websocket(lab, "a.test", **way) as first, websocket(lab, "b.test", **way) as second:
+            lab.delete(door("a"))
+            assert [first(), second()] == [False, True]
+
+
+@pytest.mark.parametrize("answer", [403, 401, 404], ids=["policy", "login", "route"])
+def test_a_request_that_waits_for_an_endpoint_is_judged_again(lab, answer):
+    late = made("Service", "default/late", {"ports": [{"name": "http", "port": 80}]}, annotations={"mesh-node.io/wait-for-endpoint": "40s"})
+    change = {403: [made("AuthorizationPolicy", "istio-system/a", {"selector": AT_GATEWAY, "action": "DENY", "rules": [{}]})],
+              401: login("default/staff", target("Gateway", "door"), "boss"), 404: [gateway("default/door", "b.test")]}[answer]
+    with lab.applied(late, at_door("default/a", to("late"))):
+        lab.apply(DOOR)
+        with request_sent(lab, "a.test") as client:
+            assert status(lab, "/", host="other.test") == 404
+            with lab.applied(*change):
+                assert int(client.recv(1000).split()[1]) == answer
+        if answer != 404:
+            lab.delete(DOOR)
 
 
 def test_a_change_right_after_a_crash_is_judged_on_all_that_was_acknowledged(lab):

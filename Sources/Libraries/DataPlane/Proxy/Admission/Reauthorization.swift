@@ -8,8 +8,8 @@ protocol OpenStream: AdmissionSubject {
   var openRequest: RequestHead? { get }
   /// The request before its route changed it; nil for a connection.
   var requestAtGateway: RequestHead? { get }
-  /// False while it is between a gateway and an upstream: it is judged later.
-  var hasUpstream: Bool { get }
+  /// False until the steps of its gateway have let it pass.
+  var hasPassedGateway: Bool { get }
   /// The address outside the mesh that it leads to.
   var egressAddress: (service: Int, host: String, port: UInt16)? { get }
   /// False for a request that is about to be answered: a new external authorizer is asked about the next one.
@@ -31,8 +31,30 @@ enum Reauthorization {
 
   /// Nil when the stream may stay. Otherwise the refusal is recorded, and the stream has to end.
   static func refusal(of stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
-    judge(stream, gateway(of: stream, in: new)) ?? judge(stream, workload(of: stream, in: new))
-      ?? judge(stream, egress(of: stream, in: new)) ?? LoginStep.refusal(of: stream, in: new)
+    refusal(ofWithdrawn: stream, in: new) ?? judge(stream, gateway(of: stream, in: new))
+      ?? judge(stream, workload(of: stream, in: new)) ?? judge(stream, egress(of: stream, in: new))
+      ?? LoginStep.refusal(of: stream, in: new)
+  }
+
+  /// No policy could reach a stream whose server or route is gone, so it ends.
+  private static func refusal(ofWithdrawn stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
+    guard let caller = stream.downstream, caller.port.isGateway, stream.hasPassedGateway, stream.isLongLived,
+      let before = caller.gateway(in: stream.state)
+    else { return nil }
+    func hasRoute(at gateway: Int, of state: ServingState) -> Bool {
+      guard let request = stream.requestAtGateway else { return true }
+      return state.snapshot.gateways[gateway].hasRoute(for: request, isHTTPS: caller.isTLS, stream.pipeline?.gateway.claims)
+    }
+    if let gateway = caller.gateway(in: new) {
+      // A route may have removed the header by which it was chosen.
+      if hasRoute(at: gateway, of: new) || !hasRoute(at: before, of: stream.state) { return nil }
+    } else if !new.snapshot.gateways.contains(where: { $0.place == caller.port.listener.gatewayPlace }) {
+      // The worker drains the connections of a whole port that closes.
+      return nil
+    }
+    let refusal = Admission.Refusal(.noRoute)
+    AdmissionPipeline.record(refusal, of: stream, at: nil)
+    return refusal
   }
 
   private static func judge(_ stream: some OpenStream, _ passage: Passage?) -> Admission.Refusal? {
@@ -53,7 +75,7 @@ enum Reauthorization {
   }
 
   private static func gateway(of stream: some OpenStream, in new: ServingState) -> Passage? {
-    guard let caller = stream.downstream, caller.port.isGateway, stream.hasUpstream, let index = caller.gateway(in: new),
+    guard let caller = stream.downstream, caller.port.isGateway, stream.hasPassedGateway, let index = caller.gateway(in: new),
       var policies = new.gatewayPolicies[index]
     else { return nil }
     let request = stream.requestAtGateway
@@ -84,7 +106,7 @@ enum Reauthorization {
   }
 
   private static func egress(of stream: some OpenStream, in new: ServingState) -> Passage? {
-    guard new.egressPolicies != nil, stream.inboundAdmission == nil, stream.hasUpstream, let address = stream.egressAddress,
+    guard new.egressPolicies != nil, stream.inboundAdmission == nil, let address = stream.egressAddress,
       let egress = EgressAdmission(
         to: new.snapshot.index(ofService: address.service, in: stream.state.snapshot), at: address.host, address.port, in: new)
     else { return nil }

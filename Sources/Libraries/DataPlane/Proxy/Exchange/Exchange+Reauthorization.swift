@@ -6,13 +6,18 @@ import Traffic
 extension Exchange: OpenStream {
   /// Ends the request if the new state's policies would refuse it.
   func reauthorize(in new: ServingState) {
-    guard new.policyNumber != state.policyNumber, phase != .idle, tunnel == nil, client != nil else { return }
+    let mayHaveLostRoute = isGateway && new.snapshot.revision != snapshot.revision
+    guard new.policyNumber != state.policyNumber || mayHaveLostRoute, phase != .idle, tunnel == nil, client != nil else {
+      return
+    }
     // A request that waits for a step has not been admitted yet. The worker comes back to it.
     guard pipeline?.pending == nil, filters?.holdsRequest != true, let refusal = Reauthorization.refusal(of: self, in: new)
     else {
       return
     }
     if makeWayForReply() {
+      // The reply may wait for a filter or an error page, and no pause may end in an attempt meanwhile.
+      cancelTimers(keepingTotal: true)
       managed?.gatewayResponse?.note(refusal, at: nil)
       return reply(ProxyReply(refusal))
     }
@@ -31,11 +36,14 @@ extension Exchange: OpenStream {
   }
 
   var openRequest: RequestHead? { head }
-  var hasUpstream: Bool { phase != .deciding }
-  var isLongLived: Bool { phase == .responding || phase == .tunnel || now - info.began >= ProxyLimits.answerSoon }
+  var hasPassedGateway: Bool { phase != .deciding || routing.cluster != nil }
+  var isLongLived: Bool {
+    phase == .responding || phase == .tunnel || timers.isWaitingForEndpoint || now - info.began >= ProxyLimits.answerSoon
+  }
 
   var egressAddress: (service: Int, host: String, port: UInt16)? {
-    guard attempt.endpoint?.mesh == nil, let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster),
+    guard phase != .deciding, attempt.endpoint?.mesh == nil, let cluster = routing.cluster,
+      snapshot.clusters.indices.contains(cluster),
       let service = snapshot.clusters[cluster].service
     else { return nil }
     return attempt.endpoint.map { (service, $0.address, $0.port) } ?? (service, head.headers.text(head.host), head.port ?? 80)

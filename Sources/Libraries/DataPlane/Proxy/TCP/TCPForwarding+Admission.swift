@@ -160,7 +160,7 @@ extension TCPForwarding: OpenStream {
 
   var openRequest: RequestHead? { nil }
   var requestAtGateway: RequestHead? { nil }
-  var hasUpstream: Bool { true }
+  var hasPassedGateway: Bool { true }
   var isLongLived: Bool { true }
 
   var egressAddress: (service: Int, host: String, port: UInt16)? {

@@ -141,7 +141,7 @@ final class Worker: TurnHandler {
       for connection in Array(connections.values) where userCheck.isForeign(connection.caller, in: new) { connection.close() }
     }
     for connection in connections.values { connection.adopt(new) }
-    if new.policyNumber != old.policyNumber {
+    if new.policyNumber != old.policyNumber || new.snapshot.revision != old.snapshot.revision {
       // Requests that were spared because they were about to be answered have been answered by then.
       loop.schedule(after: ProxyLimits.answerSoon) { [self] in for connection in connections.values { connection.adopt(state) }
       }

@@ -223,7 +223,7 @@ struct LoginStep {
 
   /// Ends a long request whose route has got a login that it has not passed, or whose user or client is gone.
   static func refusal(of stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
-    guard let caller = stream.downstream, caller.port.isGateway, stream.hasUpstream, let gateway = caller.gateway(in: new),
+    guard let caller = stream.downstream, caller.port.isGateway, stream.hasPassedGateway, let gateway = caller.gateway(in: new),
       let logins = new.snapshot.gateways[gateway].access.logins, logins.guardsRoutes, stream.isLongLived,
       let head = stream.requestAtGateway
     else { return nil }
