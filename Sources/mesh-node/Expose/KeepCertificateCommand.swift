@@ -19,7 +19,8 @@ extension Command {
       .value("run", "COMMAND", "a line of the shell to run after the files have changed"),
       .flag("once", "end when the files are up to date, as for cron"),
       .flag("install", "end when the files are up to date, and enable a systemd service that keeps them so"),
-      .value("timeout", "TIME", "stop waiting for the first certificate after this time (default: 3m)"), namespaceOption,
+      .value("timeout", "TIME", "how long to wait for the first certificate, and for each --run (default: 3m)"),
+      namespaceOption,
     ] + CertificateOrders.options, formats: []
   ) { arguments in try await KeepCertificateCommand(arguments).run() }
 }
@@ -29,12 +30,14 @@ private struct KeepCertificateCommand {
   private static let interval: Duration = .seconds(5)
   /// After a failure, such as of the user's command.
   private static let pause: Duration = .seconds(60)
+  private static let exitInterval: Duration = .milliseconds(50)
 
   private let arguments: Arguments
   private let orders: CertificateOrders
   private let hosts: [String]
   private let name: String
   private let directory: String
+  private let timeout: Duration
 
   init(_ arguments: Arguments) throws {
     guard !arguments.operands.isEmpty, let written = arguments.value("directory"), !written.isEmpty else {
@@ -53,24 +56,25 @@ private struct KeepCertificateCommand {
       names: [name])
     self.arguments = arguments
     directory = written
+    timeout = try arguments.duration("timeout") ?? .seconds(180)
   }
 
   func run() async throws -> ExitStatus {
-    let deadline = ContinuousClock.now + (try arguments.duration("timeout") ?? .seconds(180))
+    let deadline = ContinuousClock.now + timeout
     try createDirectories(directory)
     try order()
     guard let report = try await orders.wait(until: deadline).first, report.ready else {
       throw CommandFailure("the Certificate stays, and the cluster keeps trying; see: mesh-node certificates --acme")
     }
     var version = try self.version(of: report.secretName)
-    try update()
+    try await update()
     if arguments.flag("install") { try install() }
     while !arguments.flag("install"), !arguments.flag("once") {
       try await Task.sleep(for: Self.interval)
       do {
         let latest = try self.version(of: report.secretName)
         if latest != version || !fileExists("\(directory)/privkey.pem") || !fileExists("\(directory)/fullchain.pem") {
-          try update()
+          try await update()
         }
         version = latest
       } catch {
@@ -102,24 +106,41 @@ private struct KeepCertificateCommand {
   }
 
   /// A mark lasts from before the files change until the command has succeeded, so that no crash skips the command.
-  private func update() throws {
+  private func update() async throws {
     let files = try orders.client.call(AdminAPI.certificateFiles, NameRequest(name: "\(orders.namespace)/\(name)"))
     let mark = "\(directory)/.changed"
-    let wanted: [(path: String, bytes: [UInt8], mode: mode_t)] = [
-      ("\(directory)/privkey.pem", Array(files.key.utf8), 0o600),
-      ("\(directory)/fullchain.pem", Array(files.chain.utf8), 0o644),
+    let wanted: [(file: SharedFile, bytes: [UInt8], mode: mode_t)] = [
+      (SharedFile("\(directory)/privkey.pem"), Array(files.key.utf8), 0o600),
+      (SharedFile("\(directory)/fullchain.pem"), Array(files.chain.utf8), 0o644),
     ]
-    if wanted.contains(where: { (try? readFile($0.path, bytesMax: CommandLineLimits.authorityFileBytesMax)) != $0.bytes }) {
-      try replaceFile(mark, with: [], mode: 0o600)
-      for file in wanted { try replaceFile(file.path, with: file.bytes, mode: file.mode) }
+    if !wanted.allSatisfy({ $0.file.holds($0.bytes) }) {
+      try SharedFile(mark).write([], modeOfNew: 0o600)
+      for one in wanted { try one.file.write(one.bytes, modeOfNew: one.mode) }
       Terminal.line(Terminal.clean("wrote fullchain.pem and privkey.pem in \(directory)"))
     }
     guard fileExists(mark) else { return Terminal.line(Terminal.clean("the files in \(directory) are up to date")) }
     if let command = arguments.value("run") {
-      try ChildProcess.output(of: ["/bin/sh", "-c", command])
+      try await runToExit(command)
       Terminal.line(Terminal.clean("ran \(command)"))
     }
     unlink(mark)
+  }
+
+  /// The command writes to this process's output. A server that it leaves in the background would keep a pipe open for ever.
+  private func runToExit(_ command: String) async throws {
+    let deadline = ContinuousClock.now + timeout
+    let child = try ChildProcess(["/bin/sh", "-c", command], environment: currentEnvironment())
+    var isOverdue = false
+    while true {
+      if let reason = child.poll() {
+        if reason == .status(0) { return }
+        throw CommandFailure(
+          isOverdue ? "\(command) did not end within --timeout, and was killed" : "\(command) failed: \(reason)")
+      }
+      isOverdue = ContinuousClock.now >= deadline
+      if isOverdue { child.signal(SIGKILL) }
+      try await Task.sleep(for: Self.exitInterval)
+    }
   }
 
   private func install() throws {
@@ -129,7 +150,8 @@ private struct KeepCertificateCommand {
       "--directory=\(try existingPath(directory))", "--namespace=\(orders.namespace)",
       "--config=\(try existingPath(file.path))",
     ]
-    words += ["--node=\(orders.client.node)"] + (arguments.value("run").map { ["--run=\($0)"] } ?? [])
+    words += ["--node=\(orders.client.node)"]
+    words += ["run", "timeout"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
     // A unit's quoting is JSON's, and it expands % and $.
     let command = words.map { JSONText.quoted($0).replacing("%", with: "%%").replacing("$", with: "$$") }
     let unit =

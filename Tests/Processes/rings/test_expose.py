@@ -2,8 +2,10 @@
 
 import base64
 import json
+import os
 import re
 import shlex
+import signal
 import socket
 import subprocess
 import sys
@@ -182,6 +184,33 @@ def test_a_certificate_is_kept_in_files(door):
     assert (folder / "fullchain.pem").read_text() != first
     keeper.terminate()
     door.command("delete", "certificate/mail-door-test.files")
+    door.delete(OF_ISTIO)
+
+
+def test_kept_files_keep_their_rights_and_nothing_holds_up_a_renewal(door):
+    folder, victim = Path(door.directory, "shared"), Path(door.write("victim", "untouched"))
+    key, run = folder / "privkey.pem", ("keep-certificate", f"files.{ZONE}", "--directory", str(folder), "--issuer", "pebble", "--once")
+    door.apply(OF_ISTIO)
+    folder.mkdir()
+    for name in ("fullchain.pem", ".changed"):
+        (folder / name).symlink_to(victim)
+    key.write_text("old")
+    key.chmod(0o640)
+    os.chown(key, -1, group := 1)
+    door.command(*run)
+    assert victim.read_text() == "untouched" and not (folder / "fullchain.pem").is_symlink()
+    assert "PRIVATE KEY" in key.read_text() and (key.stat().st_mode & 0o777, key.stat().st_gid) == (0o640, group)
+
+    key.unlink()
+    os.mkfifo(key)
+    code, said = door.outcome(*run, "--run", "sleep 600", "--timeout", "3s")
+    assert code == 1 and "did not end" in said and key.is_file(), said
+    keeper = door.spawn("background", door.command_line("n1", *run, "--run", "sleep 600 & echo $! >server.pid"))
+    try:
+        assert keeper.wait(60) == 0
+    finally:
+        os.kill(int(Path(door.directory, "server.pid").read_text()), signal.SIGKILL)
+    door.command("delete", "certificate/files-door-test.files")
     door.delete(OF_ISTIO)
 
 

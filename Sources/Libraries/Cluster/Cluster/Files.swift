@@ -17,6 +17,10 @@ public func readFile(_ path: String, bytesMax: Int) throws(FileError) -> [UInt8]
   let descriptor = own ?? open(path, O_RDONLY | O_CLOEXEC)
   guard descriptor >= 0 else { throw .last() }
   defer { if own == nil { close(descriptor) } }
+  return try readAll(descriptor, bytesMax: bytesMax)
+}
+
+private func readAll(_ descriptor: Int32, bytesMax: Int) throws(FileError) -> [UInt8] {
   var bytes: [UInt8] = []
   var chunk = [UInt8](repeating: 0, count: 64 * 1024)
   while true {
@@ -44,6 +48,31 @@ public func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t) throw
       try replace(try linkTarget(of: path), with: bytes, mode: mode)
     }
   } catch { throw FileError("\(path): \(error)") }
+}
+
+/// A file in a directory that another user may write. A link, a pipe or a device of its name is neither followed nor used.
+public struct SharedFile {
+  private let path: String
+
+  public init(_ path: String) { self.path = path }
+
+  public func holds(_ bytes: [UInt8]) -> Bool {
+    let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
+    guard descriptor >= 0 else { return false }
+    defer { close(descriptor) }
+    var status = stat()
+    guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return false }
+    return (try? readAll(descriptor, bytesMax: bytes.count)) == bytes
+  }
+
+  /// Writes it as a whole. A file that is there passes on its owner, group and mode.
+  public func write(_ bytes: [UInt8], modeOfNew mode: mode_t) throws(FileError) {
+    var status = stat()
+    let isFile = lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+    do { try replace(path, with: bytes, mode: mode, like: isFile ? status : nil) } catch {
+      throw FileError("\(path): \(error)")
+    }
+  }
 }
 
 /// The descriptor of this process that a path such as `/dev/stdin` names. What stands behind it may be no file that could be opened: a
@@ -90,11 +119,13 @@ func isDraft(_ path: String) -> Bool {
   return ending.utf8.count == 16 && ending.allSatisfy(\.isHexDigit)
 }
 
-private func replace(_ path: String, with bytes: [UInt8], mode: mode_t) throws(FileError) {
+private func replace(_ path: String, with bytes: [UInt8], mode: mode_t, like old: stat? = nil) throws(FileError) {
   let draft = "\(path).\(hexString(secureRandom(count: 8)))"
   let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
   guard descriptor >= 0 else { throw .last() }
   defer { close(descriptor) }
+  // The old mode would admit the wrong users where the old group cannot be kept.
+  if let old, fchown(descriptor, old.st_uid, old.st_gid) == 0 { fchmod(descriptor, old.st_mode & 0o777) }
   do throws(FileError) {
     try write(bytes, to: descriptor)
     guard fsync(descriptor) == 0, rename(draft, path) == 0 else { throw FileError.last() }
