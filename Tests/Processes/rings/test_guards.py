@@ -173,6 +173,22 @@ def test_a_header_that_a_route_sets_is_never_the_clients(lab):
         assert [response.received(name) for name in ("x-email", "x-role", "x-debug")] == [[], ["guest"], []]
 
 
+OUTSIDE = {"from": [{"source": {"notRemoteIpBlocks": ["192.0.2.0/24"]}}]}
+BOSS = {"when": [{"key": "request.auth.claims[sub]", "values": ["boss"]}]}
+
+
+@pytest.mark.parametrize(("action", "rule", "statuses"), [
+    ("DENY", OUTSIDE, [403, 403, 403]),
+    ("ALLOW", {"from": [{"source": {"ipBlocks": ["192.0.2.0/24"]}}], **BOSS}, [403, 403, 403]),
+    ("ALLOW", {**OUTSIDE, **BOSS}, [401, 401, 200]),
+    ("DENY", {**OUTSIDE, "when": [{"key": "request.headers[x-user]", "notValues": ["boss"]}]}, [401, 401, 200]),
+], ids=["denied address", "other address allowed", "claim", "header of the login"])
+def test_addresses_are_judged_before_passwords(lab, action, rule, statuses):
+    policy = made("AuthorizationPolicy", "istio-system/a", {"selector": AT_GATEWAY, "action": action, "rules": [rule]})
+    with lab.applied(DOOR, at_door("default/a", to("site")), policy, *login("default/staff", target("Gateway", "door"), "boss", "x-user")):
+        assert [status(lab, "/", user) for user in (None, "guess", "boss")] == statuses
+
+
 def test_an_api_key_in_the_query_is_not_logged(lab):
     method = {"credentialRefs": [{"name": "keys"}], "extractFrom": [{"params": ["key"]}]}
     objects = [{**made("Secret", "default/keys"), "stringData": {"billing": "6f1c0a9e"}},

@@ -50,6 +50,7 @@ public final class InboundPolicies: Sendable {
   private let requests: Authorizer
   private let connections: Authorizer
   private let anonymous: Lazy<Authorizer>
+  private let beforeLogin: Lazy<Authorizer>
   /// Whether policies ask for more than a decision.
   public let leavesTrace: Bool
   private let tokens: TokenAuthentication?
@@ -86,6 +87,7 @@ public final class InboundPolicies: Sendable {
     requests = Authorizer(access.requests)
     connections = Authorizer(access.connections)
     anonymous = Lazy { Authorizer(access.requests.withoutIdentity) }
+    beforeLogin = Lazy { Authorizer(access.requests.beforeLogin) }
     tokens = TokenAuthentication(access.tokens, keys)
     let variants = variants.mapValues { InboundPolicies($0, keys) }
     self.variants = variants
@@ -171,11 +173,19 @@ public final class InboundPolicies: Sendable {
   @specialized(where Request == InboundRequest)
   public func refusal<Request: RequestView>(of call: InboundCall<Request>) -> Admission.Refusal? {
     let decision = authorizer(of: call).decide(call.facts, call.request)
-    if decision.isAllowed { return nil }
-    return Admission.Refusal(
-      answer: LocalReply(.accessDenied(policy: decision.rule?.description)),
-      mayAdmitRequests: call.request == nil && judgesRequestsApart,
-      denial: AccessDenial(action: decision.rule == nil ? .allow : .deny, rule: decision.rule))
+    return decision.isAllowed ? nil : denial(by: decision.rule, ofConnection: call.request == nil)
+  }
+
+  /// Refuses a request that the DENY and ALLOW policies would refuse after any login.
+  public func refusal(beforeLoginOf call: InboundCall<some RequestView>) -> Admission.Refusal? {
+    let decision = beforeLogin.value.decide(call.facts, call.request)
+    return decision.isAllowed ? nil : denial(by: decision.rule, ofConnection: false)
+  }
+
+  private func denial(by rule: AuthorizationRule.Origin?, ofConnection isConnection: Bool) -> Admission.Refusal {
+    Admission.Refusal(
+      answer: LocalReply(.accessDenied(policy: rule?.description)), mayAdmitRequests: isConnection && judgesRequestsApart,
+      denial: AccessDenial(action: rule == nil ? .allow : .deny, rule: rule))
   }
 
   /// Whether a request that `refusal(of:)` refuses may get a redirect to HTTPS, or the response to a preflight, all the same.

@@ -10,9 +10,21 @@ extension AuthorizationPolicies {
     policies.external = external
     return policies
   }
+
+  /// The rules as far as no login can change their verdict: a login yields claims, sets headers, and takes keys out of the query.
+  var beforeLogin: AuthorizationPolicies {
+    known(but: { $0.attribute.isOfIdentity || $0.attribute.isChangedByLogins }, isWide: true)
+  }
 }
 
 extension CallAttribute {
+  fileprivate var isChangedByLogins: Bool {
+    switch self {
+    case .header, .target: true
+    default: false
+    }
+  }
+
   fileprivate var isOfIdentity: Bool {
     switch self {
     case .principal, .trustDomain, .namespace, .serviceAccount, .requestPrincipal, .audiences, .presenter, .claim: true

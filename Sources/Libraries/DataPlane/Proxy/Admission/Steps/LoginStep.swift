@@ -88,6 +88,12 @@ struct LoginStep {
   private func enforce(_ login: Login, isGuest: Bool, isAmbiguous: Bool) -> StepResult {
     let replies = LoginReplies(login: login, caches: caches)
     guard login.problem == nil else { return .refused(replies.unusable) }
+    // A client that no login could get in must not be able to try passwords.
+    if let policies = pipeline.policies, policies.steps.contains(.authorization),
+      let refusal = pipeline.withCall(of: exchange, { policies.refusal(beforeLoginOf: $0) })
+    {
+      return .refused(refusal)
+    }
     var headers: [(name: String?, value: String)] = []
     var subject: String?
     if let passwords = login.passwords {
