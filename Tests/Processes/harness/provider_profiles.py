@@ -25,6 +25,8 @@ USERS: dict[str, dict[str, Any]] = {
     "ann": {"email": "ann@corp.test", "email_verified": True, "groups": ["staff", "a,b"]},
     "bob": {"email": "bob@other.test", "email_verified": True, "groups": ["guests"]},
     "eve": {"email": "ann@corp.test", "email_verified": False, "groups": []},
+    "fay": {"email": "ann@corp.test", "email_verified": "False", "groups": []},
+    "gus": {"email": "ann@corp.test", "email_verified": 0, "groups": ["staff"]},
 }
 
 

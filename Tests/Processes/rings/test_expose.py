@@ -77,8 +77,9 @@ def test_each_job_is_one_command_and_keeps_the_others(door, others):
     assert door.ask(f"https://app.{zone}/", "POST", body=bytes(1_100_000)).status == 200
 
     assert [door.ask(f"{office}/", source=source, headers=headers).status for source, headers in [(INSIDE, {}), ("127.0.0.1", KIM)]] == [401, 403]
-    seen = json.loads(door.ask(f"{office}/", source=INSIDE, headers={**KIM, "x-user": "root"}).body)
-    assert (seen["x-user"], seen.get("authorization")) == ("kim", None)
+    forged = dict.fromkeys(["x-user", "x-email", "x-groups"], "root")
+    seen = json.loads(door.ask(f"{office}/", source=INSIDE, headers=KIM | forged).body)
+    assert [seen.get(name) for name in [*forged, "authorization"]] == ["kim", None, None, None]
 
     expose("expose web shop.example --rate-limit 2/h")
     assert [door.ask(f"{shop}/", source=source).status for source in [INSIDE] * 3 + [NAS]] == [200, 200, 429, 200]

@@ -81,6 +81,15 @@ def after(seconds):
     eventually(lambda: time.time() > end, "the token expires")
 
 
+def test_an_unverified_address_admits_nobody_and_reaches_no_application(door):
+    with login_at(door, next(name for name, profile in PROFILES.items() if profile.has_groups)) as provider:
+        provider.user = "fay"
+        assert visit(door, Browser(tls=door.clients), f"{SITE}/").status == 403
+        provider.user = "gus"
+        seen = json.loads(visit(door, Browser(tls=door.clients), f"{SITE}/").body)
+        assert (seen["x-user"], seen.get("x-email")) == ("id-gus", None)
+
+
 @pytest.mark.parametrize("name", PROFILES)
 def test_login_refresh_and_logout(door, name):
     with login_at(door, name) as provider:

@@ -23,6 +23,10 @@ public struct Exposure: Sendable {
 
   /// Marks the objects that the command may write again. At a Gateway with it, gateways set the forwarded headers.
   static let label: (key: String, value: String) = ("app.kubernetes.io/created-by", "mesh-node-expose")
+  /// The headers in which an application learns of the user. No client may send them to a host with any login.
+  static let claimHeaders: [(header: String, claim: String)] = [
+    ("x-user", "sub"), ("x-email", "email"), ("x-groups", "groups"),
+  ]
   static let retryAnnotation: String = "mesh-node.io/retried-before"
   /// Of the part of a name that comes from the host; the rest is left for the endings that gateways and Secrets add.
   private static let stemBytesMax: Int = 40

@@ -92,7 +92,7 @@ struct HostPolicyPlan {
         refusals.append("\(host) has no login yet: give --login, --client-id and --client-secret together")
       }
       tree = tree.putting(.texts(["email", "profile"]), at: ["spec", "oidc", "scopes"])
-        .putting(.text("x-user=sub,x-email=email,x-groups=groups"), at: annotation)
+        .putting(.text(Exposure.claimHeaders.map { "\($0.header)=\($0.claim)" }.joined(separator: ",")), at: annotation)
     }
     if let provider = options.provider { tree = tree.putting(.text(provider), at: ["spec", "oidc", "provider", "issuer"]) }
     if let name = options.clientID {

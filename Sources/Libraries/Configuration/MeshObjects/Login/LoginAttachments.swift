@@ -188,6 +188,7 @@ package struct LoginAttachments: Sendable {
         login.problem = "\(LoginPolicy.claimHeadersAnnotation) is not a list such as x-user=sub,x-email=email; correct it"
       }
     }
+    if Exposure.hasWritten(stored.object), !login.isOpen { login.promisedHeaders = Exposure.claimHeaders.map(\.header) }
     policies.append(policy)
     logins.append(login)
     for target in spec.targets { attach(policies.count - 1, to: target) }

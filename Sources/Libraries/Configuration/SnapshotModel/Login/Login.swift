@@ -13,6 +13,8 @@ public struct Login: Sendable, Hashable {
   public var problem: String?
   /// The gateway answers admitted requests with its node's dashboard.
   public var servesDashboard: Bool = false
+  /// Headers that the application trusts, even if no method of this login sets them.
+  public var promisedHeaders: [String] = []
 
   public init(policy: String, created: UInt64) {
     self.policy = policy
@@ -30,7 +32,8 @@ public struct Login: Sendable, Hashable {
   /// The headers in which the gateway names the client to the application.
   public var identityHeaders: [String] {
     let named: [String] = [oidc?.idTokenHeader, passwords?.userHeader, apiKeys?.clientHeader].compactMap(\.self)
-    return (named + (oidc?.claimHeaders.map(\.header) ?? [])).filter { $0 != "authorization" }
+    let own: [String] = (named + (oidc?.claimHeaders.map(\.header) ?? [])).filter { $0 != "authorization" }
+    return own + promisedHeaders.filter { !own.contains($0) }
   }
 }
 

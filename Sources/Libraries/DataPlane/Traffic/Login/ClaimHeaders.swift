@@ -5,6 +5,7 @@ extension OpenIDLogin {
   /// The headers that tell the application about the user. A list has commas between its items, in which `%` and `,` are escaped.
   public func headers(for claims: VerifiedClaims) -> [(name: String?, value: String)] {
     claimHeaders.compactMap { rule in
+      if rule.claim == "email", claims.claims.hasUnverifiedAddress { return nil }
       guard let value = claims.claims.claim(at: rule.claim.split(separator: ".").map(String.init)[...]) else { return nil }
       let items: [String]? = value.array?.compactMap(\.scalarText).map { item in
         item.unicodeScalars.map { $0 == "%" ? "%25" : $0 == "," ? "%2C" : String($0) }.joined()
@@ -12,4 +13,9 @@ extension OpenIDLogin {
       return (items?.joined(separator: ",") ?? value.scalarText).map { (rule.header, $0) }
     }
   }
+}
+
+extension JSONValue {
+  /// Of a user's claims. Some providers never send `email_verified`, so only one that is there and not true counts.
+  var hasUnverifiedAddress: Bool { self["email_verified"].map { $0.scalarText?.lowercased() != "true" } ?? false }
 }

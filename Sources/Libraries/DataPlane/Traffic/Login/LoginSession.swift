@@ -57,7 +57,11 @@ public struct LoginSession: Sendable, Hashable {
       idToken.isEmpty
       ? try? JSONValue(parsing: payload, limits: ProviderTokens.limits)
       : (try? JSONWebToken(parsing: Array(idToken.utf8)))?.claims
-    return ofToken.map { userInfo?.added(to: $0) ?? $0 }
+    let all: JSONValue? = ofToken.map { userInfo?.added(to: $0) ?? $0 }
+    // Providers have many words for "no", and policies compare with one.
+    guard case .object(var claims)? = all, all?.hasUnverifiedAddress == true else { return all }
+    claims["email_verified"] = .bool(false)
+    return .object(claims)
   }
 
   private static let format: UInt8 = 1
