@@ -157,7 +157,8 @@ private struct ExposeCommand {
         let own = variants[host] ?? exposure
         let target = own.kind == .address ? AddressForm.hostPort(own.service, own.port) : own.service
         guard check.passed else { return check.failures.isEmpty ? "\(check.url) is set up, and no request was tried" : "" }
-        return "\(check.url) \(own.kind == .redirect ? "redirects" : "leads") to \(target)"
+        let answer = check.status.map { ", which answers \($0)" } ?? ""
+        return "\(check.url) \(own.kind == .redirect ? "redirects" : "leads") to \(target)\(answer)"
       }.filter { !$0.isEmpty }
     }
     guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }

@@ -11,6 +11,8 @@ struct ExposureCheck {
     /// The step that has failed, at each node; empty where the requests have passed.
     var failures: [String] = []
     var passed: Bool = false
+    /// The application's status, where that is an error of the 400s.
+    var status: Int?
     var warnings: [String] = []
   }
 
@@ -44,6 +46,7 @@ struct ExposureCheck {
     while true {
       let answer = try client.call(AdminAPI.probeGateway, request, timeout: Self.callTime)
       verdict.failures = failures(of: answer.results)
+      verdict.status = answer.results.compactMap(\.status).first
       verdict.warnings = answer.missing.map { "the gateway of \($0.name) was not tried: \($0.problem)" }
       let isServed = answer.results.contains(where: \.serves)
       verdict.passed = isServed && verdict.failures.isEmpty
@@ -67,9 +70,16 @@ struct ExposureCheck {
         let isLocal = exposure.kind == .address && AddressForm.isLoopback(exposure.service) && results.count > 1
         return "the gateway of \(result.node) cannot call \(target): \(reason)"
           + (isLocal ? "; each gateway calls its own loopback, so give an address that all of them reach" : "")
+          + remedy(admitting: result.unallowedCaller)
       case .listener, .address, .gateway: return "on \(result.node), \(reason)"
       }
     }
+  }
+
+  private func remedy(admitting caller: String?) -> String {
+    guard let caller, exposure.kind == .service else { return "" }
+    let namespace = exposure.namespace == "default" ? "" : " -n \(exposure.namespace)"
+    return "; to admit it: mesh-node allow \(caller) \(exposure.service)\(namespace)"
   }
 
   /// Behind NAT or a CDN a name may lead anywhere. But at another address of this cluster, the host is not served.

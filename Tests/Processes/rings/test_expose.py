@@ -140,12 +140,20 @@ def test_it_says_leads_to_only_of_a_host_that_works(door):
     def fails(words, *arguments):
         code, said = door.outcome("expose", *arguments)
         assert code == 1 and words in said and "leads to" not in said, said
+        return said
 
     fails("the gateway of n1 cannot call 127.0.0.1:8009", "127.0.0.1:8009", host, "--passwords", "users.txt")
     closed = "{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: closed}, spec: {selector: {matchLabels: {app: web}}}}"
     door.apply(closed)
-    fails("the gateway of n3 cannot call web", "web", host)
+    said = fails("the gateway of n3 cannot call web", "web", host)
+    assert "the gateway of n2 cannot call web" in said, said
+    door.command(*re.search(r"mesh-node (allow .*)", said)[1].split())
+    assert f"https://{host} leads to web\n" in door.command("expose", "web", host)
+    door.command("delete", "authorizationpolicy/allow-web")
     door.delete(closed)
+    door.apply(closed.replace("{app: web}", "{istio: ingressgateway}").replace("name: closed", "name: closed, namespace: istio-system"))
+    fails("the gateway refuses every client", "web", host)
+    door.command("delete", "-n", "istio-system", "authorizationpolicy/closed", "--wait")
     door.write("secret.txt", "secret")
     fails("the gateway answers 503", "web", host, "--without", "passwords", "--login", "https://127.0.0.90:9", "--client-id", "a", "--client-secret", "secret.txt")
     code, said = door.outcome("expose", "later", host, "--port", "80", "--without", "login")
@@ -153,6 +161,15 @@ def test_it_says_leads_to_only_of_a_host_that_works(door):
     with socket.create_server((door.addresses["n3"], 8088)):
         fails(f"on n3, another program holds {door.addresses['n3']}:8088", "web", host, "--http-port", "8088")
     door.command("expose", "--remove", host)
+
+
+def test_its_last_line_has_the_status_of_an_application_that_refuses(door):
+    door.spawn("empty", [sys.executable, "-m", "http.server", "-b", NAS, "8001"])
+    eventually(lambda: is_listening(NAS, 8001), "the server listens", 60)
+    for options in ([], ["--passwords", "users.txt"]):
+        said = door.command("expose", f"{NAS}:8001", f"empty.{ZONE}", "--path", "/none", *options)
+        assert said.splitlines()[-1].endswith(f"leads to {NAS}:8001, which answers 404"), said
+    door.command("expose", "--remove", f"empty.{ZONE}")
 
 
 def test_a_second_run_tries_an_authority_that_was_out_of_reach(door):

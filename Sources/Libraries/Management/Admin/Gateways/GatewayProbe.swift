@@ -10,6 +10,7 @@ import Networking
 import Primitives
 import Proxy
 import SnapshotModel
+import Traffic
 
 public struct GatewayProbeRequest: Codable, Sendable {
   /// `namespace/name` of a Gateway.
@@ -37,6 +38,10 @@ public struct GatewayProbeResult: Codable, Sendable {
   /// Nil where the request has passed.
   public var failedStep: Step?
   public var reason: String?
+  /// The application's status, where that is an error of the 400s.
+  public var status: Int?
+  /// The gateway as `mesh-node allow` names it, where the target refuses it for lack of a rule.
+  public var unallowedCaller: String?
 }
 
 public struct GatewayProbeAnswer: Codable, Sendable {
@@ -49,10 +54,12 @@ struct GatewayProbe {
   private struct Failure: Error {
     let step: GatewayProbeResult.Step
     let reason: String
+    let unallowedCaller: String?
 
-    init(_ step: GatewayProbeResult.Step, _ reason: String) {
+    init(_ step: GatewayProbeResult.Step, _ reason: String, unallowedCaller: String? = nil) {
       self.step = step
       self.reason = reason
+      self.unallowedCaller = unallowedCaller
     }
   }
 
@@ -92,7 +99,12 @@ struct GatewayProbe {
       result.serves = true
       let response: HTTPClient.Response? = try await ask(listener, for: url)
       if let response, response.status / 100 == 2 { return result }
-      try await askBackend(for: url, at: isListener)
+      let way = try Way(to: url, at: listener, serving.snapshot)
+      try way.checkGatewayPolicies()
+      let status: Int? = try await askBackend(for: url, at: isListener)
+      if status == 403 { try await way.checkTargetPolicies(on: node) }
+      // The direct call leaves out the route's rewrite.
+      if let status, status >= 400, status == response?.status || !way.rewritesPath { result.status = status }
       if let response, response.status >= 500 {
         throw Failure(
           .gateway,
@@ -101,6 +113,7 @@ struct GatewayProbe {
     } catch {
       result.failedStep = error.step
       result.reason = error.reason
+      result.unallowedCaller = error.unallowedCaller
     }
     return result
   }
@@ -128,19 +141,63 @@ struct GatewayProbe {
     }
   }
 
+  /// Returns the status; nil where the route has no target.
   private func askBackend(for url: HTTPURL, at isListener: @escaping @Sendable (GatewayListener) -> Bool) async throws(Failure)
+    -> Int?
   {
     let id: String = "expose-\(hexString(secureRandom(count: 8)))"
     switch await node.proxy.run(GatewayBackendCall(url, id: id, within: Self.requestTime, at: isListener)) {
-    case .noBackend: return
+    case .noBackend: return nil
     case .noRoute: throw Failure(.gateway, "no route serves \(url.target); see: mesh-node analyze")
     case .failure(let reason): throw Failure(.backend, reason)
     case .status(let status):
-      guard status >= 500 || status == 403 else { return }
+      guard status >= 500 else { return status }
       let cause: RequestCause? = RequestCause(of: await RequestSearch(node: node).story(of: id).0)
-      // An application may forbid its first page.
-      if status == 403, cause?.kind != .denied { return }
       throw Failure(.backend, cause.map { "\($0.sentence) \($0.next)" } ?? "it answers \(status)")
+    }
+  }
+
+  /// The request as `explain` follows it. A 403 may be the application's, or meant for this client only, so the policies are asked.
+  private struct Way {
+    private let request: ExplainRequest
+    private let target: ExplainTarget
+    private let routed: Explanation
+    private let listener: GatewayListener
+    private let snapshot: MeshSnapshot
+
+    init(to url: HTTPURL, at listener: GatewayListener, _ snapshot: MeshSnapshot) throws(Failure) {
+      request = ExplainRequest(
+        from: nil, gatewayPort: listener.port, namespace: "default", method: "GET", url: url.description, headers: [])
+      do { target = try ExplainTarget(request) } catch { throw Failure(.gateway, "\(error)") }
+      routed = Explanation(target.head, isHTTPS: true, at: listener, snapshot, claims: nil)
+      self.listener = listener
+      self.snapshot = snapshot
+    }
+
+    var rewritesPath: Bool {
+      let delivered: RequestHead = routed.delivered(target.head)
+      return delivered.headers.copy(delivered.path) != target.head.headers.copy(target.head.path)
+    }
+
+    func checkGatewayPolicies() throws(Failure) {
+      var access = AccessPolicies()
+      access.requests = listener.access(for: target.head, isHTTPS: true).requests.known(
+        but: { ![.host, .destinationPort].contains($0.attribute) }, isWide: true)
+      let call = target.call(from: nil, to: "", port: listener.port)
+      var explanation: Explanation = routed
+      explanation.add([Explanation.Place("the gateway", access, TokenKeys(), call, at: 0)], isBeforeRoutes: true)
+      guard let denial = explanation.access?.first, !denial.isAllowed else { return }
+      throw Failure(.gateway, "the gateway refuses every client: \(denial.reason)")
+    }
+
+    func checkTargetPolicies(on node: NodeServices) async throws(Failure) {
+      let gateway: LocalWorkload = snapshot.localWorkloads[listener.localWorkload]
+      let answer = await RequestExplainer(node: node).answer(request, target, routed, from: ExplainCaller(gateway), snapshot)
+      guard let denial = answer.explanation.access?.first(where: { !$0.isAllowed }) else { return }
+      let facts: WorkloadFacts = snapshot.workloads[gateway.workload]
+      throw Failure(
+        .backend, "\(denial.place) denies it: \(denial.reason)",
+        unallowedCaller: denial.policy == nil ? "\(facts.namespace)/\(facts.serviceAccount)" : nil)
     }
   }
 }
