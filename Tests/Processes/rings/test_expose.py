@@ -172,6 +172,26 @@ def test_its_last_line_has_the_status_of_an_application_that_refuses(door):
     door.command("expose", "--remove", f"empty.{ZONE}")
 
 
+def test_only_gateways_can_call_a_target_by_address(door):
+    host, name = f"inner.{ZONE}", "to-127-0-0-1-8000"
+
+    def workload_reaches_it():
+        return "forward" == json.loads(door.attempt("explain", "--from", "web", f"http://{name}.default.expose.internal:8000/", "-o", "json").stdout)[
+            "explanation"]["verdict"]["kind"]
+
+    # As version 0.3.0 wrote it, with an edit.
+    door.apply(f"""{{apiVersion: networking.istio.io/v1, kind: ServiceEntry, metadata: {{name: {name}, labels: {{app.kubernetes.io/created-by: mesh-node-expose}}}},
+      spec: {{hosts: [{name}.default.expose.internal], exportTo: [default, istio-system], resolution: STATIC, location: MESH_EXTERNAL,
+      ports: [{{number: 8000, name: http, protocol: HTTP}}], endpoints: [{{address: 127.0.0.1}}]}}}}""")
+    assert workload_reaches_it()
+    code, said = door.outcome("expose", "127.0.0.1:8000", host, "--passwords", "users.txt")
+    assert code == 0 and "IST0101" not in said and not workload_reaches_it(), said
+    assert door.ask(f"https://{host}/", headers=KIM).status == 200 and "IST0101" not in door.outcome("analyze", "-A")[1]
+    assert door.json("get", "serviceentry", f"{name}.default", "-n", "istio-system")["spec"]["location"] == "MESH_EXTERNAL"
+    door.command("expose", "--remove", host)
+    assert name not in door.command("get", "serviceentry", "-A")
+
+
 def test_a_second_run_tries_an_authority_that_was_out_of_reach(door):
     run = ("expose", "web", f"late.{ZONE}", "--acme", DIRECTORY, "--acme-ca", "api.crt")
     door.witness.instead = lambda _step, _payload: (503, [], b"")
@@ -242,3 +262,12 @@ def test_mistakes_are_named_and_change_nothing(door, arguments, code, words):
     found, said = door.outcome("expose", *arguments.split(), *([] if "--remove" in arguments else ["--issuer", "pebble"]))
     assert (found, words in said) == (code, True), said
     assert not door.report("a-test")
+
+
+def test_a_hardened_cluster_exposes_a_program_on_loopback(door):
+    door.command("harden", "--yes")
+    try:
+        assert "leads to 127.0.0.1:8000" in door.command("expose", "127.0.0.1:8000", f"hard.{ZONE}", "--issuer", "pebble")
+        door.command("expose", "--remove", f"hard.{ZONE}")
+    finally:
+        door.command("harden", "--undo")

@@ -55,17 +55,23 @@ public struct Exposure: Sendable {
   var backend: GatewayWays.Backend { GatewayWays.Backend(ExposedRoute(self).backend, in: namespace) }
 
   private var entryName: String { "to-\(Self.name(of: service.replacing(":", with: "-")))-\(port)" }
-  var backendHost: String { kind == .address ? "\(entryName).\(namespace).expose.internal" : service }
+  var backendHost: String { kind == .address ? entryName + Self.entryDomain(of: namespace) : service }
 
-  /// The ServiceEntry of an address. Hosts with the same target share it.
-  var entry: Document? {
+  static func entryDomain(of namespace: String) -> String { ".\(namespace).expose.internal" }
+
+  /// The ServiceEntry of an address. Hosts with the same target share it. Whoever sees it can call the target past the host's
+  /// guards, so it lies with the nodes' gateways, and only they see it.
+  ///
+  /// - Parameter isForOwnGateways: a host of the namespace has gateways of its own, which have to see it too.
+  func entry(isForOwnGateways: Bool) -> Document? {
     guard kind == .address else { return nil }
+    let place: String = isForOwnGateways ? namespace : GatewayDefinition.defaultNamespace
     let own = YAMLNode.map([("number", .number(Int(port))), ("name", .text("http")), ("protocol", .text("HTTP"))])
     return Self.document(
-      .serviceEntry, entryName, in: namespace,
+      .serviceEntry, place == namespace ? entryName : "\(entryName).\(namespace)", in: place,
       [
         ("hosts", .texts([backendHost])),
-        ("exportTo", .texts([namespace, GatewayDefinition.defaultNamespace].removingRepeats())),
+        ("exportTo", .texts([place, GatewayDefinition.defaultNamespace].removingRepeats())),
         ("ports", .list([own])), ("resolution", .text(AddressForm.isAddress(service) ? "STATIC" : "DNS")),
         ("endpoints", .list([.map([("address", .text(service))])])),
       ])

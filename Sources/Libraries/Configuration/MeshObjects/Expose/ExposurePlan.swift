@@ -32,8 +32,11 @@ public struct ExposurePlan: Sendable {
     if let fresh = issuer.flatMap({ YAMLParser.parse(Array($0.utf8)).documents.first }) {
       write(Exposure.Document(key: exposure.issuer, tree: fresh), in: ways) { ExposureUpdate.issuer($0, like: fresh) }
     }
-    if let entry = exposure.entry { write(entry, in: ways) { $0.tree } }
     let present: [ExposedHost] = ExposedHost.all(among: objects).filter { $0.namespace == exposure.namespace }
+    let hasOwnGateways: Bool = (hosts + present.map(\.host)).contains {
+      dedicated.contains(ObjectKey(kind: .kubernetesGateway, namespace: exposure.namespace, name: Exposure.name(of: $0)))
+    }
+    addEntry(of: exposure, isForOwnGateways: hasOwnGateways, in: ways)
     for host in hosts {
       let exposure: Exposure = variants[host] ?? exposure
       if let exposed = present.first(where: { $0.host == host }) { consider(exposed, for: exposure) }
@@ -58,6 +61,19 @@ public struct ExposurePlan: Sendable {
       YAMLParser.parse(Array(document.utf8)).documents.first.map { Exposure.Document(key: key, tree: $0) }
     }
     dropped += ways.unusedEntries(in: exposure.namespace, writing: trees, deleting: [])
+  }
+
+  /// An entry that lies in the other place moves, with the edits of its spec.
+  private mutating func addEntry(of exposure: Exposure, isForOwnGateways: Bool, in ways: GatewayWays) {
+    guard let fresh = exposure.entry(isForOwnGateways: isForOwnGateways) else { return }
+    var tree: YAMLNode = fresh.tree
+    if let key = exposure.entry(isForOwnGateways: !isForOwnGateways)?.key, key != fresh.key, let former = ways.objects[key],
+      Exposure.hasWritten(former)
+    {
+      tree = tree.setting("spec", to: former.tree["spec"]?.setting("exportTo", to: tree["spec"]?["exportTo"]))
+      dropped.append(key)
+    }
+    write(Exposure.Document(key: fresh.key, tree: tree), in: ways) { $0.tree }
   }
 
   /// What the run would do to the routes that it does not name.

@@ -64,8 +64,9 @@ extension GatewayWays {
   func unusedEntries(in namespace: String, writing documents: [Exposure.Document], deleting deleted: Set<ObjectKey>)
     -> [ObjectKey]
   {
-    let entries: [MeshObject] = objects.values.filter {
-      $0.key.kind == .serviceEntry && $0.key.namespace == namespace && Exposure.hasWritten($0)
+    let entries: [MeshObject] = objects.values.filter { entry in
+      entry.key.kind == .serviceEntry && Exposure.hasWritten(entry)
+        && DocumentTree(entry.tree)["spec"]["hosts"].texts.contains { $0.hasSuffix(Exposure.entryDomain(of: namespace)) }
     }
     if entries.isEmpty { return [] }
     let gone: Set<ObjectKey> = deleted.union(documents.map(\.key))
