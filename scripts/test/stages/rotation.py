@@ -21,7 +21,7 @@ class Group:
     commits: tuple[str, ...] = ()
 
 
-# Each takes about six minutes or less.
+# Each takes about six minutes or less. The two that build on another Debian take twice as long.
 GROUPS: tuple[Group, ...] = (
     Group("ansible", ("ansible",), lanes=2),
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),
