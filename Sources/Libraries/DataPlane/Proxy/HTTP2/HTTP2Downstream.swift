@@ -179,7 +179,7 @@ final class HTTP2Downstream: Downstream {
   }
 
   var backlog: Backlog? {
-    guard let stream, max(stream.pending, waitingCount) > ProxyLimits.outputLowWater else { return nil }
+    guard let stream, max(pendingOutput, waitingCount) > ProxyLimits.outputLowWater else { return nil }
     let now = connection.worker.loop.now
     return Backlog(standstill: now - max(movedAt, stream.movedAt), age: now - exchange.info.began) { [self] in
       guard self.stream === stream else { return }
