@@ -561,14 +561,32 @@ def clients_read_nothing(lab: FaultLab) -> Steps:
     lab.configure(limits={"memoryMegabytes": 150})
     lab.open()
     download = with_status(200, "x" * (16 << 20))
-    lab.app.takes_over = lambda connection: (download if b"/large" in connection.recv(65536) else answering(OK))(connection)
-    with contextlib.ExitStack() as clients:
-        for _ in range(100):
-            client = clients.enter_context(socket.create_connection((lab.address, GATEWAY_PORT)))
+    ended = threading.Event()
+
+    def serve(connection: socket.socket) -> None:
+        while request := connection.recv(65536):
+            (download if b"/large" in request else answering(OK))(connection)
+
+    def stall() -> None:
+        """The node drops such clients, so new ones keep coming."""
+        clients: list[socket.socket] = []
+        while not ended.wait(0.1):
             with contextlib.suppress(OSError):
-                client.sendall(b"GET /large HTTP/1.1\r\nhost: app\r\n\r\n")
-                client.recv(1)
-        yield
+                clients.append(socket.create_connection((lab.address, GATEWAY_PORT)))
+                clients[-1].sendall(b"GET /large HTTP/1.1\r\nhost: app\r\n\r\n")
+            if len(clients) > 200:
+                clients.pop(0).close()
+        for client in clients:
+            client.close()
+
+    lab.app.takes_over = serve
+    for connection in list(lab.app.clients):
+        with contextlib.suppress(OSError):
+            connection.shutdown(socket.SHUT_RDWR)
+    lab.at_end.callback(ended.set)
+    threading.Thread(target=stall, daemon=True).start()
+    yield
+    ended.set()
 
 
 @fault("host_setup", "only 1024 files may be open", "LimitNOFILE", is_open=False)
