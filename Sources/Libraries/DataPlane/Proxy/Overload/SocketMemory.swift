@@ -22,7 +22,8 @@ struct SocketMemory: Sendable {
     let start = clock()
     guard start >= knownUntil else { return bytes }
     bytes = Self.ofAllSockets()
-    knownUntil = start + (clock() - start) * Self.timeShare
+    // On a busy host most of that time was spent waiting, and an old sum would keep the node refusing calls.
+    knownUntil = start + min((clock() - start) * Self.timeShare, OverloadLimits.interval)
     return bytes
   }
 
