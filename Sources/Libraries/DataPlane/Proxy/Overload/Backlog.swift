@@ -14,13 +14,14 @@ struct Backlog {
 
   var isStalled: Bool { standstill >= OverloadLimits.stallTime && stillShare >= OverloadLimits.stallShare }
 
-  /// Those that have to go while memory is short. No stalled one stays while the node refuses requests.
+  /// Those that have to go while memory is short. While the node refuses requests, no stalled one stays, and the newest of the
+  /// others go, since they have brought the shortage.
   ///
   /// - Parameter allowed: so many hold little of the memory.
   static func surplus(of all: [Backlog], allowed: Int, at level: OverloadManager.Level) -> [Backlog] {
     guard level > .normal else { return [] }
     let stalled = all.filter(\.isStalled).sorted { $0.standstill > $1.standstill }
     if level == .strained { return Array(stalled.dropLast(allowed)) }
-    return stalled + all.filter { !$0.isStalled }.sorted { $0.stillShare > $1.stillShare }.dropLast(allowed)
+    return stalled + all.filter { !$0.isStalled }.sorted { $0.age < $1.age }.dropLast(allowed)
   }
 }
