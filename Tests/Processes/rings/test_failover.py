@@ -1,4 +1,4 @@
-"""Follows "On three hosts" of docs/tasks/failover.md word for word, on Debian hosts with systemd and the package.
+"""Follows the README, Getting started and the failover page word for word, on one cluster of Debian hosts with systemd and the package.
 
 A client outside asks the gateways of the hosts that have power for the page, all the time.
 """
@@ -16,19 +16,25 @@ import threading
 import pytest
 from bookinfo_hosts import NETWORK, BookinfoHosts
 from mesh import eventually
+from page_steps import with_any_holders
 from pages import is_shown
 from paths import ROOT
 
 pytestmark = pytest.mark.step
 
-PAGE = (ROOT / "docs/tasks/failover.md").read_text().partition("## On three hosts")[2]
+README = (ROOT / "README.md").read_text()
+GETTING_STARTED = (ROOT / "docs/getting-started.md").read_text()
+FAILOVER = with_any_holders((ROOT / "docs/tasks/failover.md").read_text())
 NAMES = ["n1", "n2", "n3"]
+# The folder of a reader who is not root.
+HOME = "/srv"
 
 
-def commands(section):
-    """Host, command and shown output of each line of a section; the empty name is that of the introduction."""
-    text = PAGE.partition(f"### {section}\n")[2] if section else PAGE
-    blocks = re.findall(r"^```console\n(.*?)^```$", text.partition("\n### ")[0], re.M | re.S)
+def commands(page, section=""):
+    """Host, command and shown output of each line of a page, or of one of its sections."""
+    text = page.partition(f"### {section}\n")[2].partition("\n##")[0] if section else page
+    blocks = re.findall(r"^```console\n(.*?)^```$", text, re.M | re.S)
+    assert blocks, section
     return re.findall(r"^(n\d)\$ (.*)\n((?:(?!n\d\$).*\n)*)", "".join(blocks), re.M)
 
 
@@ -57,14 +63,16 @@ class Reader(BookinfoHosts):
                 self.asked = [other for other in self.hosts if other is not host]
             host.cut_power()
         elif command == "sudo mesh-node demo --bookinfo":
-            host.run(f"systemd-run --unit terminal --working-directory /root --property KillMode=mixed --property KillSignal=SIGINT {command}")
+            host.run(f"systemd-run --unit terminal --working-directory {HOME} --property KillMode=mixed --property KillSignal=SIGINT {command}")
+        elif command.startswith("mesh-node run"):
+            host.run(f"systemd-run --unit hello --uid nobody --working-directory {HOME} --property KillMode=mixed {command}")
         elif shown:
             def by_name(text):
                 return "".join(sorted(text.splitlines(keepends=True))) if "members" in command else text
 
             eventually(lambda: is_shown(by_name(host.run(command, check=False).stdout), by_name(shown)), f"{name}$ {command} prints\n{shown}", 120)
         else:
-            output = host.run(f"cd /root; {command.replace('TOKEN', self.token)} 2>/tmp/errors || {{ cat /tmp/errors; false; }}").stdout
+            output = host.run(f"cd {HOME}; USER=nobody; {command.replace('TOKEN', self.token)} 2>/tmp/errors || {{ cat /tmp/errors; false; }}").stdout
             if "token create" in command:
                 self.token = output.strip()
 
@@ -108,16 +116,24 @@ def test_one_command_on_each_host_runs_bookinfo(reader):
     for _ in NAMES:
         reader.hosts.append(host := reader.install())
         host.run("ln -s /usr/bin/env /usr/bin/sudo; rm -f /opt/BookinfoDemo")
-    for line in commands("") + commands("Run Bookinfo"):
+    for line in commands(README):
         reader.type(*line)
     reader.await_bookinfo()
     assert set(reader.host("n1").run("ps -o user= -C BookinfoDemo").stdout.split()) == {"nobody"}
     reader.client.start()
 
 
+def test_getting_started_goes_on_beside_bookinfo(reader):
+    reader.host("n1").write(f"{HOME}/hello.yaml", re.search(r"```yaml\n(.*?)```", GETTING_STARTED, re.S)[1])
+    for line in commands(GETTING_STARTED):
+        reader.type(*line)
+    for name in ("n2", "n3"):
+        reader.host(name).run("systemctl stop hello")
+
+
 @pytest.mark.parametrize("turn", range(3), ids=NAMES)
 def test_the_page_is_served_while_a_host_is_switched_off(reader, turn):
-    *while_off, afterwards = [[shifted(part, turn) for part in line] for line in commands("Switch a host off")]
+    *while_off, afterwards = [[shifted(part, turn) for part in line] for line in commands(FAILOVER, "Switch a host off")]
     for line in while_off:
         reader.type(*line)
     survivor = reader.host(while_off[-1][0])
@@ -137,7 +153,7 @@ def test_the_clean_up_leaves_no_object(reader):
     reader.client.join()
     for host in reader.hosts:
         host.run("systemctl stop terminal; ! pgrep BookinfoDemo")
-    reader.host("n1").run("mesh-node apply --wait -f /root/bookinfo/examples/reviews-90-10.yaml")
-    for line in commands("Clean up") * 2:
+    reader.host("n1").run(f"mesh-node apply --wait -f {HOME}/bookinfo/examples/reviews-90-10.yaml")
+    for line in commands(FAILOVER, "Clean up") * 2:
         reader.type(*line)
     assert reader.host("n1").ask("get all")["items"] == []

@@ -1,6 +1,6 @@
 """The whole front door on three Debian hosts with systemd: `expose`, a moving address and a login, while each host loses its power.
 
-The cluster is set up as docs/getting-started.md says. Knot, Pebble and Glewlwyd run beside it. Only --timed judges speed.
+The cluster is set up as the README says. Knot, Pebble and Glewlwyd run beside it. Only --timed judges speed.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Every host of a cluster is replaced under traffic, on Debian hosts with systemd.
 
-The cluster is set up as docs/getting-started.md says. In each round the oldest host loses its power for good, the two others are
+The cluster is set up as the README says. In each round the oldest host loses its power for good, the two others are
 rebooted, and a new one joins. Each host runs the product page, but lacks one of the services behind it.
 """
 

@@ -3,6 +3,7 @@
 A block marked `sh` is run and has to succeed. Where a `text` block follows, it has to print that text.
 There `…` stands for any part of a line, and a line of `…` for any lines. Runs of blanks count as one.
 Blocks marked `console` are for several hosts, and have rings of their own.
+page_steps.py adds what a reader does unasked, such as waiting for a server to start.
 """
 
 import json
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import needs
 import pytest
+from page_steps import as_script
 from pages import is_shown
 from paths import ROOT
 
@@ -76,7 +78,7 @@ class Shell:
 
 @pytest.fixture
 def shell(mesh_node, tmp_path_factory, name):
-    options = re.search(r'make demo OPTIONS="(.*?)"', (TASKS / f"{name}.md").read_text())
+    options = re.search(r'with `mesh-node demo (--.*?)`', (TASKS / f"{name}.md").read_text())
     # A short name: the path of a node's socket has at most 107 bytes.
     shell = Shell(mesh_node, tmp_path_factory.mktemp("task"))
     try:
@@ -107,7 +109,7 @@ def test_page(name, shell):
     if name == "certificates":
         needs.programs("pebble")
     before = objects(shell)
-    for commands, shown in steps((TASKS / f"{name}.md").read_text()):
+    for commands, shown in steps(as_script(name, (TASKS / f"{name}.md").read_text())):
         output = shell.run(commands)
         assert not shown or is_shown(output, shown), f"{commands}\nprints\n{output}\nand the page shows\n{shown}"
     assert objects(shell) == before, "the page has to leave the demo as it found it, for the next page"

@@ -29,8 +29,8 @@ import Testing
   }
 
   @Test func `the manual has the table of the code`() throws {
-    let page = try String(contentsOf: Repository.root.appending(path: "docs/tasks/envoy-filters.md"), encoding: .utf8)
-    #expect(page.contains("\n\n\(PatchTranslation.table)\n"), "docs/tasks/envoy-filters.md needs:\n\(PatchTranslation.table)")
+    let page = try String(contentsOf: Repository.root.appending(path: "docs/tasks/envoy-patches.md"), encoding: .utf8)
+    #expect(page.contains("\n\n\(PatchTranslation.table)\n"), "docs/tasks/envoy-patches.md needs:\n\(PatchTranslation.table)")
   }
 
   @Test func `an authorizer reads alike in every spelling`() throws {

@@ -44,7 +44,8 @@ import Testing
 
   static let pages: [Page] = {
     let docs = (try? FileManager.default.subpathsOfDirectory(atPath: Repository.path("docs"))) ?? []
-    return (["README.md", "ARCHITECTURE.md"] + docs.filter { $0.hasSuffix(".md") }.sorted().map { "docs/\($0)" }).map(Page.init)
+    let atRoot = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"]
+    return (atRoot + docs.filter { $0.hasSuffix(".md") }.sorted().map { "docs/\($0)" }).map(Page.init)
   }()
 
   fileprivate static func contents(of path: String) -> String {
@@ -91,7 +92,7 @@ import Testing
     "ARCHITECTURE.md", "docs/internals/compilation.md", "docs/internals/contributing.md", "docs/reliability.md",
     "docs/internals/testing.md", "docs/internals/wire.md", "docs/internals/hostile-input.md", "docs/internals/raft-storage.md",
     "docs/internals/simulation.md", "docs/internals/source-index.md", "docs/internals/sites.md",
-    "docs/internals/performance.md",
+    "docs/internals/performance.md", "docs/internals/failures.md",
   ]
 
   /// Types, and files and folders without their endings.

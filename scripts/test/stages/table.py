@@ -139,7 +139,7 @@ LONG = [
     ring("sites", "sites", "sites_routing", "sites_istio"),
     ring("many-nodes", "many_nodes", "own_changes"),
     ring("releases"),
-    ring("task-pages", "task_pages", "gateways"),
+    ring("task-pages", "task_pages", "fields_page", "gateways"),
     ring("first-minutes", "demo", "failover", "stopping"),
     ring("kubernetes"),
     ring("udp", "udp", "error_pages"),

@@ -54,7 +54,7 @@ extension Problem.Code {
       Entry(
         .error, "Other nodes cannot connect to the mesh port of a node.",
         advice:
-          "Open TCP 15008 to that node. If it is behind NAT, give it a routable address or make it [a guest](sites.md#a-guest)."
+          "Open TCP 15008 to that node. If it is behind NAT, give it a routable address or make it [a guest](../tasks/sites.md#a-guest)."
       )
     case .gossipFailure:
       Entry(

@@ -39,7 +39,7 @@ struct PatchTranslation: Sendable {
     self.rows = rows
   }
 
-  /// The table of docs/tasks/envoy-filters.md.
+  /// The table of docs/tasks/envoy-patches.md.
   static var table: String {
     let lines = all.flatMap(\.rows).map { "| \($0.purpose) | \($0.patch) | \($0.translated) |\n" }
     return "| purpose | patch | translated |\n|---|---|---|\n" + lines.joined()
