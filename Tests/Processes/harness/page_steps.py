@@ -23,16 +23,11 @@ REPEATED = "until LINE 2>/dev/null; do sleep 0.2; done"
 IS_DEAD = shows("members", "^$node .* dead")
 IS_BACK = healthy(12, "services --node $node")
 ROLES_ARE_HELD = [shows("roles", f"^{role} .* alive") for role in ("configuration", "certificate-authority", "discovery")]
-# The tap listens once it has shown a request.
-SEES_THE_COPY = """mesh-node tap --service reviews -o json >tap.log 2>&1 &
-until grep -qs /reviews/ tap.log; do sleep 0.2; done
-LINE
-until grep /reviews/42 tap.log | grep -q reviews-v3; do sleep 0.2; done"""
 
 # For each page: the beginning of a command, and the script that runs in place of its first occurrence, which is LINE there.
 STEPS: dict[str, list[tuple[str, str]]] = {
     "authorization": [("call_as web", after(shows("config endpoints --fqdn db", " healthy")))],
-    "canary": [("call http://reviews:9080/reviews/42", SEES_THE_COPY)],
+    "canary": [("grep -h", REPEATED)],
     "circuit-breaking": [
         ("mesh-node apply", after(healthy(2, "config endpoints --fqdn stock"))),
         ("call http://stock:9000/", after("grep -q holding .mesh/logs/stock-*.log")),

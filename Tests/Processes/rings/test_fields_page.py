@@ -27,7 +27,8 @@ This page is generated from the test objects in `Tests/Support/Fields`, and from
 The keys of labels, headers and other maps are examples. A field that is not listed may work too: `analyze` tells you.
 
 An *honoured* field takes effect, unless it [needs no effect](fields.md#fields-without-an-effect-of-their-own). A *kept* field is stored, and
-reported as not enforced. *Partly* means that it depends on the value or on other fields. [Fields](fields.md) has the differences from Istio.
+reported as not enforced in the test objects. *Partly* means that only some of them get that report.
+[Fields](fields.md) says where a kept field still has an effect, and lists the other differences from Istio.
 """
 
 
@@ -64,7 +65,7 @@ def unenforced(program: str, scene: list[dict[str, Any]]) -> list[dict[str, Any]
 
 
 def is_about_no_effect(finding: dict[str, Any]) -> bool:
-    is_ignored_as_deprecated = finding["code"] == "IST0002" and re.search("ignore|no effect", finding["message"]) is not None
+    is_ignored_as_deprecated = finding["code"] == "IST0002" and re.search("ignored|not looked at", finding["message"]) is not None
     return finding["code"] == "MESH0001" or is_ignored_as_deprecated
 
 
