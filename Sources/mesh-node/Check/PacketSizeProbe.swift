@@ -29,7 +29,6 @@ final class PacketSizeProbe {
   private func advance() -> Bool {
     guard socket.pendingError == 0 else { return true }
     isSent = isSent || send(socket.descriptor, Self.message, Self.message.count, Int32(MSG_NOSIGNAL)) > 0
-    var unacknowledged: Int32 = 0
-    return isSent && (ioctl(socket.descriptor, UInt(TIOCOUTQ), &unacknowledged) != 0 || unacknowledged == 0)
+    return isSent && Socket.unacknowledgedBytes(of: socket.descriptor) == 0
   }
 }

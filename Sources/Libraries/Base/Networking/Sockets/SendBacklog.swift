@@ -5,9 +5,6 @@ import Glibc
 public struct SendBacklog: Sendable {
   private static let bytes: ClosedRange<Int> = (4 << 10)...(512 << 10)
   private static let fillsPerSecond: UInt64 = 50
-  /// Of `tcpi_notsent_bytes` and `tcpi_delivery_rate` in `struct tcp_info`, which the C library does not declare.
-  private static let unsentOffset: Int = 144
-  private static let rateOffset: Int = 160
 
   /// About one packet. A TLS record is read only when all of it has come, and streams take turns between records.
   private static let pieceMin: Int = 1_300
@@ -39,10 +36,11 @@ public struct SendBacklog: Sendable {
   @inline(never) private mutating func ask(_ descriptor: Int32) {
     credit = 0
     isWaiting = false
-    guard let (unsent, rate) = Self.measure(descriptor) else { return credit = .max }
-    let target = min(max(Int(clamping: rate / Self.fillsPerSecond), Self.bytes.lowerBound), Self.bytes.upperBound)
+    guard let sending = Socket.sending(on: descriptor) else { return credit = .max }
+    let target = min(
+      max(Int(clamping: sending.bytesPerSecond / Self.fillsPerSecond), Self.bytes.lowerBound), Self.bytes.upperBound)
     credit = target
-    let isFull = unsent >= target / 2
+    let isFull = sending.unsentBytes >= target / 2
     if isFull || lowWater != 0, lowWater != target {
       lowWater = Int32(target)
       piece = max(Self.pieceMin, target / 4)
@@ -54,19 +52,6 @@ public struct SendBacklog: Sendable {
     if poll(&entry, 1, 0) == 0 {
       credit = 0
       isWaiting = true
-    }
-  }
-
-  /// Nil for a socket that is not TCP's.
-  private static func measure(_ descriptor: Int32) -> (unsent: Int, bytesPerSecond: UInt64)? {
-    withUnsafeTemporaryAllocation(byteCount: rateOffset + 8, alignment: 8) { info in
-      var length = socklen_t(info.count)
-      guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, info.baseAddress, &length) == 0, length == info.count else {
-        return nil
-      }
-      return (
-        Int(info.load(fromByteOffset: unsentOffset, as: UInt32.self)), info.load(fromByteOffset: rateOffset, as: UInt64.self)
-      )
     }
   }
 }

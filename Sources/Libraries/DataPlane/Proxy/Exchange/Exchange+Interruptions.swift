@@ -37,7 +37,7 @@ extension Exchange {
 
   /// A timer of the node ends a response under way. A gRPC client gets a status, if trailers can follow what it has.
   func cutLateResponse() {
-    guard let grpc, phase == .responding else { return cutResponse(with: .internalError) }
+    guard let grpc, phase == .responding else { return cutResponse() }
     guard grpc.isJudgedLater, grpc.responseMessages.isBetweenMessages, !info.hasLength, client?.pendingOutput == 0 else {
       return cutResponse(with: .cancel)
     }
@@ -64,7 +64,7 @@ extension Exchange {
   }
 
   /// Part of the response is out, and the client has to see that it is not whole.
-  func cutResponse(with code: HTTP2Code) {
+  func cutResponse(with code: HTTP2Code = .internalError) {
     dropUpstream()
     finish()
     client?.abort(code)

@@ -24,15 +24,14 @@ extension Exchange: OpenStream {
     dropUpstream()
     info.flags.formUnion(refusal.answer.flags)
     info.details = refusal.answer.details
-    if isGRPC, phase == .responding {
+    if isGRPC, phase == .responding, grpc?.responseMessages.isBetweenMessages != false {
       // Trailers tell a gRPC client why its stream ends.
       var trailers = HeaderBlock()
       trailers.set(Names.grpcStatus, number: UInt64(LocalReply.grpcStatus(forHTTP: refusal.answer.status)))
       trailers.add(Names.grpcMessage, Array(refusal.answer.body.utf8))
       return upstreamEnded(trailers: trailers)
     }
-    finish()
-    client?.abort()
+    cutResponse()
   }
 
   var openRequest: RequestHead? { head }

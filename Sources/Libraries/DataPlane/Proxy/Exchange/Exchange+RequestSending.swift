@@ -199,7 +199,6 @@ extension Exchange {
     dropUpstream()
     if makeWayForReply() { return reply(answer) }
     info.flags.insert(.downstreamProtocolError)
-    finish()
-    client?.abort()
+    cutResponse()
   }
 }

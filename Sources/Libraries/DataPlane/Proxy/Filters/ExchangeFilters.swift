@@ -76,9 +76,7 @@ final class ExchangeFilters: FilterChainOwner {
       exchange.reply(ProxyReply(refusal))
     } else {
       exchange.info.details = interruption.refusal.answer.details
-      exchange.dropUpstream()
-      exchange.finish()
-      exchange.client?.abort()
+      exchange.cutResponse()
     }
     exchange.client?.flush()
   }

@@ -468,10 +468,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     let standstill: Duration
     if output.pending > ProxyLimits.outputLowWater, deadline != .distantFuture {
       // A full socket wakes its writer only after a third has left, so the kernel knows better when the client last read.
-      var info = tcp_info()
-      var length = socklen_t(MemoryLayout<tcp_info>.size)
-      let isKnown = getsockopt(stream.descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0
-      standstill = isKnown ? .milliseconds(info.tcpi_last_data_sent) : timeWithoutProgress - (deadline - now)
+      standstill = Socket.sending(on: stream.descriptor)?.timeSinceLastData ?? timeWithoutProgress - (deadline - now)
     } else if exchange.attempt.upstream?.pendingOutput ?? 0 > ProxyLimits.outputLowWater {
       standstill = now - exchange.body.movedAt
     } else {

@@ -44,7 +44,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   var localAddress: SocketAddress? { localAddressOf(stream.descriptor) }
 
   /// The peer's kernel has all that was written.
-  var isDelivered: Bool { output.isEmpty && SocketMemory.unacknowledgedBytes(of: stream.descriptor) == 0 }
+  var isDelivered: Bool { output.isEmpty && Socket.unacknowledgedBytes(of: stream.descriptor) == 0 }
 
   // MARK: Reading
 
@@ -186,7 +186,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
 
   private func lookAtLinger() {
     guard linger != nil else { return }
-    let unacknowledged = SocketMemory.unacknowledgedBytes(of: stream.descriptor)
+    let unacknowledged = Socket.unacknowledgedBytes(of: stream.descriptor)
     let step = linger?.look(at: worker.loop.now, unacknowledgedBytes: unacknowledged)
     if step == .close { return close() }
     if step == .endWriting { stream.shutdownWrite() }

@@ -36,10 +36,4 @@ struct SocketMemory: Sendable {
       return countedPlaces.reduce(sum) { $0 + Int(values[$1]) }
     }
   }
-
-  /// The bytes that were written to a socket, and that its peer's kernel has not confirmed.
-  static func unacknowledgedBytes(of descriptor: Int32) -> Int {
-    var count: Int32 = 0
-    return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
-  }
 }

@@ -1,0 +1,33 @@
+import Glibc
+
+/// What the kernel knows about the bytes that were written to a TCP socket.
+extension Socket {
+  public struct Sending: Sendable {
+    let unsentBytes: Int
+    let bytesPerSecond: UInt64
+    public let timeSinceLastData: Duration
+  }
+
+  /// Of `tcpi_notsent_bytes` and `tcpi_delivery_rate` in `struct tcp_info`, which the C library does not declare.
+  private static let unsentOffset: Int = 144
+  private static let rateOffset: Int = 160
+
+  /// Nil for a socket that is not TCP's.
+  public static func sending(on descriptor: Int32) -> Sending? {
+    withUnsafeTemporaryAllocation(byteCount: max(rateOffset + 8, MemoryLayout<tcp_info>.size), alignment: 8) { info in
+      var length = socklen_t(info.count)
+      guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, info.baseAddress, &length) == 0, length >= rateOffset + 8
+      else { return nil }
+      return Sending(
+        unsentBytes: Int(info.load(fromByteOffset: unsentOffset, as: UInt32.self)),
+        bytesPerSecond: info.load(fromByteOffset: rateOffset, as: UInt64.self),
+        timeSinceLastData: .milliseconds(info.load(as: tcp_info.self).tcpi_last_data_sent))
+    }
+  }
+
+  /// The bytes that the peer's kernel has not confirmed.
+  public static func unacknowledgedBytes(of descriptor: Int32) -> Int {
+    var count: Int32 = 0
+    return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
+  }
+}
