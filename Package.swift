@@ -326,7 +326,8 @@ let unitTests = group(
       name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
-      name: "MeshCompilerTests", dependencies: ["MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
+      name: "MeshCompilerTests",
+      dependencies: ["MeshCompiler", "Inspection", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
       name: "TrafficTests",

@@ -205,11 +205,15 @@ public distributed actor ConfigActor: MeshActor {
     var settings = references()
     settings.teams = state.rights.teamNames
     let host = HostAdmission(grants: hostGrants, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
-    return ConfigurationDecision.decide(
+    let decision = ConfigurationDecision.decide(
       change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
     )
     .withinQuotas(change, state, configuration)
     .checkingLogins(change, state, configuration, cluster)
+    let review = GatewayReview(of: decision, configuration, settings, cluster.secrets) {
+      snapshots.gatewayDryRun(in: cluster.view)
+    }
+    return decision.adding(review?.findings ?? [], to: change)
   }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.

@@ -83,11 +83,7 @@ extension MeshSnapshot {
   /// among the proxy's `tlsProblems`.
   var gatewayCertificates: [HeldCertificate] {
     gateways.flatMap { listener -> [HeldCertificate] in
-      let tls: ServerTLS
-      switch listener.role {
-      case .https(let server), .tls(let server, _): tls = server
-      case .http, .passthrough, .autoPassthrough, .tcp, .udp: return []
-      }
+      guard let tls = listener.role.terminated else { return [] }
       let shown = tls.sources.flatMap { source -> [HeldCertificate] in
         switch source {
         case .material(let chain, _): held((try? Certificate.parse(pem: chain)) ?? [], by: listener, Self.newSecret)

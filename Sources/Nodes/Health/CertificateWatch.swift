@@ -2,6 +2,7 @@ import Admin
 import Cluster
 import Controllers
 import MeshActors
+import MeshObjects
 import Networking
 import Primitives
 import Problems
@@ -61,8 +62,13 @@ actor CertificateWatch: NodeComponent {
     let revision = await node.snapshots.serving?.snapshot.revision
     let now = node.parts.clock.seconds
     if let known, known.revision == revision, (0..<Self.memorySeconds).contains(now - known.at) { return known.problems }
-    let problems = await node.certificates.compactMap { held in
+    var problems = await node.certificates.compactMap { held in
       held.note(at: now).map { Problem(held.state(at: now).isUsable ? .certificateExpiring : .certificateInvalid, $0) }
+    }
+    // A CDN in front of the gateway may accept any name, so this is no error.
+    for finding in await node.snapshots.serving?.uncoveredHosts ?? [] {
+      problems.append(
+        Problem(.certificateInvalid, "\(finding.object): \(finding.reason)", severity: .warning, remedy: finding.hint))
     }
     known = (revision, now, problems)
     return problems

@@ -203,9 +203,11 @@ func statusLines(_ status: NodeStatus) -> [String] {
 }
 
 func certificateLines(_ certificates: [CertificateInfo]) -> [String] {
-  var table = Table("CERTIFICATE", "KIND", "STATE", "NOT BEFORE", "NOT AFTER", "ISSUER", "SERIAL", states: [2])
+  var table = Table("CERTIFICATE", "KIND", "STATE", "NOT BEFORE", "NOT AFTER", "ISSUER", "SERIAL", "HOSTS", states: [2])
   for one in certificates {
-    table.row(one.name, one.kind, one.state, one.notBefore, one.notAfter, one.issuer, String(one.serial.prefix(16)))
+    table.row(
+      one.name, one.kind, one.state, one.notBefore, one.notAfter, one.issuer, String(one.serial.prefix(16)),
+      one.hosts?.joined(separator: ",") ?? "")
   }
   let notes = certificates.compactMap(\.note)
   return table.lines + (notes.isEmpty ? [] : [""] + notes.map { "\(Terminal.styled("note", .yellow)) \(Terminal.clean($0))" })

@@ -25,6 +25,8 @@ struct CertificateOrders {
   let namespace: String
   /// Of the Certificates.
   let names: [String]
+  /// By name, the namespaces of those that lie elsewhere.
+  var places: [String: String] = [:]
 
   static func validate(_ arguments: Arguments) throws(UsageError) {
     for option in ["email", "acme-ca"] where arguments.value(option) != nil && arguments.value("acme") == nil {
@@ -50,12 +52,10 @@ struct CertificateOrders {
   }
 
   /// The one that is named, that the Certificates have already, or the only one.
-  ///
-  /// - Parameter former: a namespace from which they may move.
-  func issuer(movingFrom former: String? = nil) throws -> ObjectKey {
+  func issuer() throws -> ObjectKey {
     let all = try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
       try client.objects("kind=\(kind.rawValue)&form=row&consistent=true")
-        .filter { $0.enforced && (kind == .clusterIssuer || $0.namespace == namespace) }
+        .filter { $0.enforced && (kind == .clusterIssuer || Set(names.map(place)) == [$0.namespace]) }
         .map { ObjectKey(kind: kind, namespace: $0.namespace, name: $0.name) }
     }
     let known = all.map(\.name).joined(separator: ", ")
@@ -63,15 +63,7 @@ struct CertificateOrders {
       if let named = all.first(where: { $0.name == name }) { return named }
       throw CommandFailure("there is no issuer '\(name)' of type acme\(all.isEmpty ? "" : "; there is \(known)")")
     }
-    var had = Set(try reports().map(\.issuer))
-    if had.isEmpty, let former {
-      had = Set(try reports(in: former).map(\.issuer))
-      if let bound = had.first(where: { $0.kind == .issuer && $0.namespace != namespace }) {
-        throw CommandFailure(
-          "the certificate moves to \(namespace), where \(bound) does not order: name an --issuer")
-      }
-    }
-    let used = had.filter(all.contains)
+    let used = Set(try reports().map(\.issuer)).filter(all.contains)
     if let only = used.count == 1 ? used.first : all.count == 1 ? all.first : nil { return only }
     throw CommandFailure(
       all.isEmpty
@@ -79,8 +71,10 @@ struct CertificateOrders {
         : "choose an issuer with --issuer: \(known)")
   }
 
-  func reports(in place: String? = nil) throws -> [CertificateReport] {
-    try client.call(AdminAPI.orderedCertificates).filter { $0.namespace == (place ?? namespace) && names.contains($0.name) }
+  private func place(of name: String) -> String { places[name] ?? namespace }
+
+  func reports() throws -> [CertificateReport] {
+    try client.call(AdminAPI.orderedCertificates).filter { $0.namespace == place(of: $0.name) && names.contains($0.name) }
   }
 
   /// By the name of each host whose order has failed, the present time in milliseconds.

@@ -15,7 +15,8 @@ extension Command {
       the cluster's issuer. After a failure, run the command again to retry at once.
 
       A later run keeps the options that it does not name, and your edits of the objects. A list of users, groups or
-      addresses replaces the former one. The command changes nothing if the host would lose a policy or an edit.
+      addresses replaces the former one. The command says who gains access, and changes nothing if a page would lose a
+      guard that you have not named.
       """,
     examples: [
       "mesh-node expose web shop.example --acme letsencrypt --email you@example.com",
@@ -62,6 +63,7 @@ private struct ExposeCommand {
   private let issuer: String?
   private let attempts: [String: Int64]
   private var namespace: String { exposure.namespace }
+  private var writer: ExposureWriter { ExposureWriter(client: client, namespace: namespace) }
 
   init(_ arguments: Arguments) throws {
     guard arguments.operands.count >= 2, let service = arguments.operands.first else {
@@ -89,31 +91,22 @@ private struct ExposeCommand {
       secure: try written.secure ?? Self.common(present.compactMap(\.httpsPort)) ?? 443
     )
     guard ports.plain != ports.secure else { throw UsageError("--http-port and --https-port have to differ") }
-    let ingresses = try client.objects("kind=ingress&form=yaml").filter(\.enforced).flatMap {
-      ChangeSet([ConfigSource(name: $0.name, text: $0.yaml)]).objects
-    }
-    let isIstio = Exposure.isIstio(at: [ports.plain, ports.secure], among: objects + ingresses)
-    if isIstio, arguments.value("address") != nil {
-      throw CommandFailure(
-        "--address needs the Gateway API, and Istio's Gateways or Ingresses have these ports: choose other ports")
-    }
+    let places = Dictionary(present.map { ($0.gateway.name, $0.certificateNamespace) }) { first, _ in first }
     orders = CertificateOrders(
-      arguments: arguments, client: client, namespace: Exposure.certificateNamespace(for: namespace, isIstio: isIstio),
-      names: hosts.map(Exposure.name))
+      arguments: arguments, client: client, namespace: namespace, names: hosts.map(Exposure.name), places: places)
     let new = try orders.newIssuer()
     let target = try ExposeOperands.target(service, in: namespace, arguments, client)
-    let issuerKey = try new?.key ?? orders.issuer(movingFrom: Exposure.certificateNamespace(for: namespace, isIstio: !isIstio))
+    let issuerKey = try new?.key ?? orders.issuer()
     var exposure = Exposure(namespace: namespace, service: target.name, port: target.port, issuer: issuerKey)
     (exposure.plainPort, exposure.securePort) = ports
     exposure.kind = target.kind
     exposure.path = path
     exposure.options = options
-    exposure.isIstio = isIstio
     exposure.addresses = arguments.allValues("address")
     var variants: [String: Exposure] = [:]
     for host in hosts {
       var own = exposure
-      if own.addresses.isEmpty, !isIstio, !present.contains(where: { $0.host == host }) {
+      if own.addresses.isEmpty, !present.contains(where: { $0.host == host && !$0.isClosed }) {
         own.addresses = ExposedHost.moving(ExposureCheck.addresses(of: host), among: objects)
       }
       if second.contains(host) {
@@ -150,8 +143,7 @@ private struct ExposeCommand {
     }
     answer.report = try await write(orElse: "nothing was changed")
     if let report = answer.report { tell(report) }
-    if !first.dropped.isEmpty { try await delete(orElse: Self.interrupted) { $0.dropped } }
-    let failures = arguments.flag("no-wait") ? [] : try await finish(first, &answer, until: deadline)
+    let failures = arguments.flag("no-wait") ? [] : try await finish(&answer, until: deadline)
     try show(answer, as: format) { answer in
       zip(hosts, answer.checks).map { host, check in
         let own = variants[host] ?? exposure
@@ -166,7 +158,7 @@ private struct ExposeCommand {
   }
 
   /// Waits for the certificates, and tries each host. Returns what is wrong.
-  private func finish(_ first: ExposurePlan, _ answer: inout Answer, until deadline: ContinuousClock.Instant) async throws
+  private func finish(_ answer: inout Answer, until deadline: ContinuousClock.Instant) async throws
     -> [String]
   {
     let checks = hosts.map { ExposureCheck(client: client, host: $0, exposure: variants[$0] ?? exposure) }
@@ -176,8 +168,6 @@ private struct ExposeCommand {
     guard answer.certificates.allSatisfy(\.ready) else {
       return ["the objects stay, and the cluster keeps trying; see: mesh-node certificates --acme"]
     }
-    // The order may have taken minutes, in which guards may have been added. So each step plans again.
-    if !first.obsolete.isEmpty { try await delete(orElse: Self.interrupted) { $0.obsolete.map(\.key) } }
     // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
     let report = try await write(orElse: Self.interrupted)
     guard report.lagging.isEmpty else { return report.shortfalls }
@@ -202,52 +192,37 @@ private struct ExposeCommand {
 
   private static let interrupted: String = "the configuration changed while expose waited, and the objects stay as they are now"
 
-  private func plan() throws -> ExposurePlan {
+  private func plan() throws -> ExposureChange {
     let state = try ExposureState(asking: client)
     let plan = ExposurePlan(
       exposure, hosts: hosts, variants: variants, issuer: issuer, retrying: attempts, among: state.objects,
-      dedicated: state.dedicated)
+      dedicated: state.dedicated
+    ).change
     if let key = plan.written.map(\.key).first(where: state.unreadable.contains) {
       throw CommandFailure("\(key) exists, and this version cannot read it; correct or delete it first")
     }
-    return plan
+    return try writer.judged(plan)
   }
 
+  /// Plans again, because an order may have taken minutes, in which guards may have been added.
+  ///
   /// - Parameter outcome: what a refusal says about the state of the cluster.
-  private func acceptedPlan(orElse outcome: String) throws -> ExposurePlan {
-    let plan = try self.plan()
-    if plan.refusals.isEmpty { return plan }
-    let advice = "\(outcome); to decide for yourself, edit what --dry-run prints and apply that"
-    throw CommandFailure((plan.refusals + [advice]).joined(separator: "\n"))
-  }
-
   private func write(orElse outcome: String) async throws -> ApplyReport {
     try await client.atOneRevision { revision in
-      let plan = try acceptedPlan(orElse: outcome)
-      let sources = ([plan.text] + plan.secrets.map(\.document)).map { ConfigSource(name: "expose", text: $0) }
-      let preview = try client.apply(sources, in: namespace, at: revision, isDryRun: true, within: .seconds(30))
-      let losses = preview.findings.filter { finding in
-        finding.displaced != nil && !plan.obsolete.contains { $0.key.description == finding.displaced }
+      let change = try plan()
+      guard change.refusals.isEmpty else {
+        let advice = "\(outcome); to decide for yourself, edit what --dry-run prints and apply that"
+        throw CommandFailure((change.refusals + [advice]).joined(separator: "\n"))
       }
-      guard losses.isEmpty else {
-        let advice = "\(outcome); choose --http-port and --https-port so that only one of the two APIs has them"
-        throw CommandFailure((losses.map(\.message) + [advice]).joined(separator: "\n"))
-      }
-      return try client.apply(sources, in: namespace, at: revision, within: .seconds(30))
-    }
-  }
-
-  private func delete(orElse outcome: String, _ choose: (ExposurePlan) -> [ObjectKey]) async throws {
-    try await client.atOneRevision { (revision: UInt64) throws -> Void in
-      let keys = choose(try acceptedPlan(orElse: outcome))
-      if !keys.isEmpty { tell(try client.delete(keys, at: revision)) }
+      return try writer.carryOut(change, at: revision)
     }
   }
 }
 
-extension ExposurePlan {
+extension ExposureChange {
   fileprivate var text: String {
-    written.map(\.document).joined(separator: "---\n")
+    written.map(\.text).joined(separator: "---\n")
       + secrets.map { "# The \($0.key) is written, too, and not printed.\n" }.joined()
+      + obsolete.map { "# The \($0) is deleted.\n" }.joined()
   }
 }

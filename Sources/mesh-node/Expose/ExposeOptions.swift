@@ -23,7 +23,8 @@ extension HostOptions {
         .flag("strip-path", "with --path: remove the prefix from requests"),
         .flag("whole-host", "with --path: confirm that guards, limits and headers hold for the other paths, too"),
         .value("redirect-from", "HOST", "add a second name, which redirects to the host until you --remove it; repeatable"),
-        .flag("hsts", "tell browsers to use only HTTPS for a year"), .flag("compress", "compress responses"),
+        .flag("hsts", "tell browsers to use only HTTPS for a year"),
+        .flag("compress", "compress responses; their ETags become weak, which If-Match does not accept"),
         .value("max-body", "SIZE", "refuse longer request bodies with 413, such as 10MB"),
         .value("rate-limit", "RATE", "the requests of one client address at one gateway, such as 20/s, 100/m or 1000/h"),
         .value(
@@ -102,7 +103,8 @@ extension HostOptions {
 
   private static func rate(_ text: String) throws(UsageError) -> (requests: Int, seconds: Int) {
     let parts: [Substring] = text.split(separator: "/")
-    let units: [Substring: Int] = ["s": 1, "m": 60, "h": 3_600]
+    // `--list` prints seconds.
+    let units: [Substring: Int] = ["s": 1, "m": 60, "h": 3_600, "1s": 1, "60s": 60, "3600s": 3_600]
     guard parts.count == 2, let requests = parseDecimal(parts[0].utf8, max: 100_000_000), requests > 0,
       let seconds = units[parts[1]]
     else {
@@ -153,8 +155,8 @@ enum ExposeOperands {
     let option: UInt16? = try arguments.port("port")
     guard (attached ?? option) == (option ?? attached) else { throw UsageError("'\(written)' and --port name different ports") }
     let wanted: UInt16? = attached ?? option
-    let all: [ServiceInfo] = try client.call(AdminAPI.services)
-    let own: [ServiceInfo] = all.filter { $0.namespace == namespace }
+    let all = try client.call(AdminAPI.services, query: "from=\(GatewayDefinition.defaultNamespace)")
+    let own = try client.call(AdminAPI.services).filter { $0.namespace == namespace }
     let isShort: Bool = !name.contains(".") && !name.contains(":")
     let service: ServiceInfo? = own.first { isShort && $0.host.hasPrefix("\(name).\(namespace).svc.") }
     guard let found = service ?? (own + all).first(where: { $0.host == name || $0.host.hasPrefix(name + ".svc.") }) else {

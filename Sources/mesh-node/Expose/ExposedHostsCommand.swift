@@ -13,18 +13,21 @@ struct ExposedHostsCommand {
     try refuseOptions(beside: "list", but: ["namespace"])
     let client = try AdminClient(arguments)
     let reports = try client.call(AdminAPI.orderedCertificates)
-    let hosts = ExposedHost.all(among: try ExposureState(asking: client).objects).filter {
+    let hosts = try ExposureState(asking: client).hosts.filter {
       arguments.namespaceFilter ?? $0.namespace == $0.namespace
     }
     try show(hosts, as: try arguments.format) { hosts in
       var table = Table("HOST", "NAMESPACE", "TARGET", "CERTIFICATE", "OPTIONS")
       for one in hosts {
-        let place = Exposure.certificateNamespace(for: one.namespace, isIstio: one.isIstio)
-        let report = reports.first { $0.namespace == place && $0.name == Exposure.name(of: one.host) }
+        let report = reports.first { $0.namespace == one.certificateNamespace && $0.name == Exposure.name(of: one.host) }
         let name = one.host + (one.httpsPort.flatMap { $0 == 443 ? nil : ":\($0)" } ?? "")
         let options = (one.addresses.map { "address=\($0)" } + one.options).joined(separator: " ")
         let state = report?.ready == true ? "issued" : "not issued"
-        if one.routes.isEmpty { table.row(name, one.namespace, "no route", state, options) }
+        guard one.isServed else {
+          table.row(name, one.namespace, "not served: another Gateway has its name or port", state, "")
+          continue
+        }
+        if one.routes.isEmpty { table.row(name, one.namespace, one.isClosed ? "closed" : "no route", state, options) }
         for route in one.routes {
           let target = route.redirect.map { "redirect to \($0)" } ?? route.targets.joined(separator: ",")
           table.row(name + (route.path ?? ""), one.namespace, target, state, options)
@@ -44,20 +47,19 @@ struct ExposedHostsCommand {
     let client = try AdminClient(arguments)
     let namespace = arguments.value("namespace") ?? "default"
     let isDryRun = arguments.flag("dry-run")
-    var unused: [ObjectKey] = []
+    let writer = ExposureWriter(client: client, namespace: namespace)
     var remarks: [String] = []
     let report = try await client.atOneRevision { revision -> ApplyReport in
-      let removal = ExposureRemoval(of: hosts, path: path, in: namespace, among: try ExposureState(asking: client).objects)
+      let objects = try ExposureState(asking: client).objects
+      let trial = try writer.preview(ExposureRemoval(of: hosts, path: path, in: namespace, among: objects, after: nil).change)
+      let removal = try writer.judged(
+        ExposureRemoval(of: hosts, path: path, in: namespace, among: objects, after: trial.comparison).change)
       guard removal.refusals.isEmpty else {
         throw CommandFailure((removal.refusals + ["nothing was changed"]).joined(separator: "\n"))
       }
-      guard path != nil else { return try client.delete(removal.deleted, at: revision, dryRun: isDryRun) }
-      unused = removal.deleted
       remarks = removal.remarks
-      let sources = removal.written.map { ConfigSource(name: "expose", text: $0) }
-      return try client.apply(sources, in: namespace, at: revision, isDryRun: isDryRun, within: .seconds(30))
+      return try writer.carryOut(removal, at: revision, isDryRun: isDryRun)
     }
-    if !unused.isEmpty, !isDryRun { _ = try client.delete(unused, at: nil) }
     for remark in remarks { Terminal.errorLine(Terminal.clean("warning: \(remark)")) }
     return try conclude(report, as: arguments.format, dryRun: isDryRun, waited: !isDryRun)
   }

@@ -7,8 +7,17 @@ struct ExposureState {
   private(set) var objects: [MeshObject] = []
   /// Stored objects that this version cannot read, and so must not replace.
   private(set) var unreadable: Set<ObjectKey> = []
+  private var unserved: Set<ObjectKey> = []
   /// The Gateways that have gateways of their own.
   let dedicated: Set<ObjectKey>
+
+  var hosts: [ExposedHost] {
+    ExposedHost.all(among: objects).map { written in
+      var host = written
+      host.isServed = !unserved.contains(host.gateway)
+      return host
+    }
+  }
 
   init(asking client: AdminClient) throws {
     let running: [ObjectKey] = try client.call(AdminAPI.gateways).compactMap { gateway in
@@ -23,13 +32,10 @@ struct ExposureState {
     }
     dedicated = Set(running + remembered)
     let kinds: String = ExposurePlan.kinds.map(\.rawValue).joined(separator: ",")
-    let settings: ObjectKey = ExposurePlan.settings
-    let stored: [StoredObjectInfo] =
-      try client.objects("kind=\(queryEscaped(kinds))&form=json&consistent=true")
-      + client.objects("kind=\(settings.kind.rawValue)&namespace=\(settings.namespace)&name=\(settings.name)&form=json")
-    for info in stored {
+    for info in try client.objects("kind=\(queryEscaped(kinds))&form=json&consistent=true") {
       if let object = try? MeshObject.decode(canonical: Array(info.json.utf8)) {
         objects.append(object)
+        if !info.enforced { unserved.insert(object.key) }
       } else if let kind = info.objectKind {
         unreadable.insert(ObjectKey(kind: kind, namespace: info.namespace, name: info.name))
       }

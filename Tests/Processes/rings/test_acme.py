@@ -143,20 +143,20 @@ def test_expose(door):
 
 
 @pytest.mark.step
-def test_expose_displaces_nothing_and_follows_a_change_of_api(door):
+def test_expose_shares_its_ports_and_a_rival_for_its_name_is_reported(door):
     eventually(lambda: "healthy" in door.command("services"), "web runs")
     one, two = f"one.{ZONE}", f"two.{ZONE}"
-    door.store(door.issuer("pebble"), door.issuer("spare"), PLAIN.replace("name: plain,", "name: high,").replace("80,", "8081,"))
+    door.store(door.issuer("pebble"), door.issuer("spare"))
     for written, host in [(f"{one}.", one), (two, two)]:
         code, output = door.outcome("expose", "web", written, "--issuer", "pebble")
         assert code == 0 and f"https://{host} leads to web" in output and "MESH0012" not in output, output
     assert "MESH0012" not in door.outcome("analyze")[1]
     ingress = """{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: later},
       spec: {ingressClassName: istio, defaultBackend: {service: {name: web, port: {number: 8080}}}}}"""
+    assert "no longer be served" not in door.apply(ingress, options=("--dry-run",))
+    ingress = ingress.replace("spec: {", f"spec: {{tls: [{{hosts: [{one}], secretName: missing}}], ")
     code, output = door.outcome("apply", "--strict", "-f", door.write("later.yaml", ingress))
-    assert code == 1 and "the listener http of" in output and "one-door-test would no longer be served" in output, output
-    code, output = door.outcome("expose", "web", f"three.{ZONE}", "--issuer", "pebble", "--http-port", "8081")
-    assert code == 1 and "the listener https of" in output and not door.report("three-door-test"), output
+    assert code == 1 and "the listener https of" in output and "one-door-test would no longer be served" in output, output
     door.served(one)
 
     def programmed():
@@ -171,14 +171,11 @@ def test_expose_displaces_nothing_and_follows_a_change_of_api(door):
     taken, free = (True, "PortUnavailable"), (False, "Programmed")
     shield = "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: istio}, spec: {controller: other.test/ingress}}"
     assert displaces("apply", "-f", "later.yaml") == taken
-    secure = ingress.replace("later", "secure").replace("spec: {", "spec: {tls: [{hosts: [other.test], secretName: missing}], ")
-    door.command("apply", "--wait", "-f", door.write("secure.yaml", secure))
-    for question in (["analyze"], ["status"], ["top"], ["explain", "--gateway", "443", f"https://{one}/"],
-                     ["explain", "--gateway", "80", f"tcp://{one}:80"], ["explain", "--gateway", "80", "http://other.test/"]):
+    for question in (["analyze"], ["status"], ["top"], ["explain", "--gateway", "443", f"https://{one}/"]):
         output = " ".join(door.outcome(*question)[1].split())
-        assert "is not served: port 80 is a port of Ingress default/later" in output, output
+        assert "is not served: port 443 is a port of Ingress default/later" in output, output
     assert door.command("get", "gtw", "one-door-test").split()[-1] == "no"
-    door.command("delete", "--wait", "-f", "secure.yaml")
+    assert "not served" in door.command("expose", "--list")
     revision = str(door.json("history")[0]["revision"])
     assert displaces("apply", "-f", door.write("shield.yaml", shield)) == free
     assert displaces("delete", "-f", "shield.yaml") == taken
@@ -187,15 +184,13 @@ def test_expose_displaces_nothing_and_follows_a_change_of_api(door):
     assert displaces("delete", "-f", "later.yaml") == free
     door.served(one)
     door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", two, "--dry-run")))
-    assert "would no longer be served" in door.store(PLAIN)
+    assert "would no longer be served" not in door.store(PLAIN)
     code, output = door.outcome("expose", "web", one)
-    assert code == 0 and "kind: VirtualService" in output and output.count(" deleted\n") == 4, output
-    report = door.report("one-door-test")
-    assert (report["namespace"], report["issuer"]["name"]) == ("istio-system", "pebble")
+    assert code == 0 and output.count(" unchanged\n") == 4, output
     door.served(one)
     door.command("delete", "-f", door.write("exposed.yaml", door.command("expose", "web", one, "--dry-run")))
     door.command("delete", "clusterissuer/spare")
-    door.command("delete", "--wait", "-n", "istio-system", "gateway/high", "gateway/plain")
+    door.command("delete", "--wait", "-n", "istio-system", "gateway/plain")
 
 
 def ask(door, host, headers=()):
@@ -224,7 +219,6 @@ def test_expose_takes_no_guard_from_a_host(door):
     door.command(*expose, timeout=200)
     route = door.json("get", "httproute", "guarded-door-test")
     del route["metadata"]["resourceVersion"]
-    plain = json.dumps(route)
     route["spec"]["rules"][0]["filters"] = [{"type": "RequestHeaderModifier", "requestHeaderModifier": {"remove": ["x-user"]}}]
     door.apply(json.dumps(route), login("HTTPRoute"))
     door.command(*expose)
@@ -232,20 +226,14 @@ def test_expose_takes_no_guard_from_a_host(door):
     assert status == 200 and "admin" not in head, head
     assert f"SecurityPolicy default/login guards web at {host}, but not" in door.outcome("expose", "web", f"second.{ZONE}", *expose[3:], "--dry-run")[1]
 
+    # While the command waits for a new certificate, somebody edits the route that it has just written.
+    door.command("expose", "--remove", host)
+    door.command("delete", "secret/guarded-door-test-tls")
     door.store(PLAIN)
-    before = door.json("history")[0]["revision"]
-    code, output = door.outcome(*expose)
-    assert code == 1 and "SecurityPolicy default/login would no longer apply" in output and "spec.rules[0].filters" in output, output
-    assert door.json("history")[0]["revision"] == before and ask(door, host)[0] == 401
-
-    # While the command waits for the new certificate, somebody edits the route that it has just written.
-    door.store(plain, login("HTTPRoute", "VirtualService"))
 
     def edit(step, _payload):
         if step == "finalize-order":
-            service = door.json("get", "vs", "guarded-door-test")
-            service["spec"]["http"][1]["headers"] = {"request": {"remove": ["x-user"]}}
-            door.store(json.dumps(service))
+            door.store(json.dumps(route))
 
     former, door.witness.before_answer = door.witness.before_answer, edit
     try:
@@ -321,7 +309,7 @@ spec: {selector: {matchLabels: {istio: ingressgateway}}, action: DENY, rules: [{
 @pytest.mark.step
 def test_expose_beside_the_gateways_of_istio(door):
     host = f"beside.{ZONE}"
-    assert "kind: VirtualService" in door.command("expose", "web", host, timeout=200)
+    assert "kind: HTTPRoute" in door.command("expose", "web", host, timeout=200)
     with contextlib.closing(http.client.HTTPSConnection(host, context=door.clients, timeout=30)) as client:
         client.request("GET", "/head")
         assert client.getresponse().status == 200

@@ -1,4 +1,4 @@
-"""The jobs of docs/tasks/expose.md at three gateways, in both APIs, and what `expose` says of hosts that do not work."""
+"""The jobs of docs/tasks/expose.md at three gateways, alone and beside Istio's Gateway, and what `expose` says of hosts that do not work."""
 
 import base64
 import json
@@ -183,7 +183,7 @@ def test_only_gateways_can_call_a_target_by_address(door):
     door.apply(f"""{{apiVersion: networking.istio.io/v1, kind: ServiceEntry, metadata: {{name: {name}, labels: {{app.kubernetes.io/created-by: mesh-node-expose}}}},
       spec: {{hosts: [{name}.default.expose.internal], exportTo: [default, istio-system], resolution: STATIC, location: MESH_EXTERNAL,
       ports: [{{number: 8000, name: http, protocol: HTTP}}], endpoints: [{{address: 127.0.0.1}}]}}}}""")
-    assert workload_reaches_it()
+    assert not workload_reaches_it()
     code, said = door.outcome("expose", "127.0.0.1:8000", host, "--passwords", "users.txt")
     assert code == 0 and "IST0101" not in said and not workload_reaches_it(), said
     assert door.ask(f"https://{host}/", headers=KIM).status == 200 and "IST0101" not in door.outcome("analyze", "-A")[1]

@@ -383,6 +383,14 @@ def test_a_stream_ends_with_its_route_and_with_no_other(lab):
             assert [first(), second(), third()] == [False, True, True]
 
 
+def test_a_stream_does_not_fall_to_the_route_of_a_wildcard(lab):
+    with lab.applied(DOOR, at_door("default/all", to("blog"), host="*.test")):
+        lab.apply(leaving := at_door("default/a", to("site")))
+        with websocket(lab, "a.test") as first, websocket(lab, "b.test") as second:
+            lab.delete(leaving)
+            assert [first(), second()] == [False, True]
+
+
 def test_a_stream_ends_with_its_tls_server(lab):
     def door(name):
         server = {"port": {"number": 8443, "name": "https", "protocol": "HTTPS"}, "hosts": [f"{name}.test"], "tls": {"mode": "SIMPLE", "credentialName": "own"}}

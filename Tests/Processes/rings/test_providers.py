@@ -84,7 +84,8 @@ def after(seconds):
 def test_an_unverified_address_admits_nobody_and_reaches_no_application(door):
     with login_at(door, next(name for name, profile in PROFILES.items() if profile.has_groups)) as provider:
         provider.user = "fay"
-        assert visit(door, Browser(tls=door.clients), f"{SITE}/").status == 403
+        page = visit(door, Browser(tls=door.clients), f"{SITE}/")
+        assert page.status == 403 and "You are logged in as " in page.body and '<a href="/logout">Log out' in page.body, page.body
         provider.user = "gus"
         seen = json.loads(visit(door, Browser(tls=door.clients), f"{SITE}/").body)
         assert (seen["x-user"], seen.get("x-email")) == ("id-gus", None)
@@ -129,7 +130,8 @@ def test_mistakes_at_the_provider_show_in_its_own_words(door):
     with login_at(door, "Entra ID", scopes="email,groups") as provider:
         page = visit(door, Browser(tls=door.clients), f"{SITE}/page")
         assert page.status == 401 and "&#60;b&#62;groups" in page.body and 'href="/page"' in page.body
-        status_says("invalid_scope (<b>groups</b> is no scope)")
+        status_says("invalid_scope")
+        assert not any("is no scope" in " ".join(door.outcome("status", node=node)[1].split()) for node in door.addresses)
         door.command("expose", "web", HOST, "--scope", "email")
         provider.refusal = 400, {"error": "invalid_request", "error_description": "AADSTS9002327: only for single-page applications"}
         page = visit(door, Browser(tls=door.clients), f"{SITE}/")

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Inspection
 import Primitives
 import Testing
 
@@ -13,11 +14,10 @@ private struct Scene {
 
   var objects: [MeshObject] = []
 
-  static func exposure(_ service: String = "web", ports: (UInt16, UInt16) = (80, 443), isIstio: Bool = false) -> Exposure {
+  static func exposure(_ service: String = "web", ports: (UInt16, UInt16) = (80, 443)) -> Exposure {
     var exposure = Exposure(
       namespace: "default", service: service, port: 9080, issuer: ObjectKey(kind: .clusterIssuer, namespace: "", name: "ca"))
     (exposure.plainPort, exposure.securePort) = ports
-    exposure.isIstio = isIstio
     return exposure
   }
 
@@ -50,21 +50,49 @@ private struct Scene {
   mutating func edit(_ kind: ObjectKind, _ path: ArraySlice<String>, _ key: String, to text: String) throws {
     let stored = try #require(objects.first { $0.key.kind == kind && $0.key.name == Self.name })
     let value = try #require(YAMLParser.parse(Array(text.utf8)).documents.first)
-    try apply(stored.tree.changing(path) { ExposureUpdate.isRedirect($0) ? $0 : $0.setting(key, to: value) }.yaml)
+    try apply(stored.tree.changing(path) { IstioHostMove.isRedirect($0) ? $0 : $0.setting(key, to: value) }.yaml)
   }
 
   @discardableResult
-  mutating func expose(_ exposure: Exposure, host: String = host, dedicated: Set<ObjectKey> = []) throws -> ExposurePlan {
-    let plan = ExposurePlan(exposure, hosts: [host], among: objects, dedicated: dedicated)
-    guard plan.refusals.isEmpty else { return plan }
-    try apply(plan.written.map(\.document).joined(separator: "---\n"))
-    objects.removeAll { object in plan.obsolete.contains { $0.key == object.key } }
-    return plan
+  mutating func expose(_ exposure: Exposure, host: String = host) throws -> ExposureChange {
+    var change = ExposurePlan(exposure, hosts: [host], among: objects).change
+    let text = change.written.map(\.text).joined(separator: "---\n")
+    let deleted = change.obsolete + change.dropped
+    let run = GatewayDryRun(try Fixture.settings(), gateways: [], applications: try Self.services())
+    let versions = run.versions(
+      of: objects.enumerated().map { StoredObject($1, created: UInt64($0 + 1)) }, writing: Fixture.changeSet(text).objects,
+      deleting: deleted)
+    change.judge(by: ReachComparer(versions, hosts: change.hosts).resultAmongAllHosts, teams: [])
+    guard change.refusals.isEmpty else { return change }
+    try apply(text)
+    objects.removeAll { deleted.contains($0.key) }
+    return change
+  }
+
+  private static func services() throws -> [WorkloadRecord] {
+    try ["web", "next", "old", "auth"].map { try Fixture.workload($0) }
+  }
+
+  /// - Parameter isIstio: as version 0.3.0 wrote them beside Istio's Gateways.
+  static func documents(_ service: String = "web", _ host: String = host, ports: (UInt16, UInt16), isIstio: Bool) -> String {
+    guard isIstio else { return exposure(service, ports: ports).documents(for: host).joined(separator: "---\n") }
+    let name = Exposure.name(of: host)
+    let head =
+      "apiVersion: networking.istio.io/v1, metadata: {name: \(name), labels: {\(Exposure.label.key): \(Exposure.label.value)}}"
+    return """
+      {kind: Gateway, \(head), spec: {selector: {istio: ingressgateway}, servers: [
+        {port: {number: \(ports.0), name: http, protocol: HTTP}, hosts: [\(host)]},
+        {port: {number: \(ports.1), name: https, protocol: HTTPS}, hosts: [\(host)], tls: {mode: SIMPLE, credentialName: \(name)-tls}}]}}
+      ---
+      {kind: VirtualService, \(head), spec: {hosts: [\(host)], gateways: [\(name)], http: [
+        {match: [{port: \(ports.0)}], redirect: {scheme: https, redirectCode: 308, port: \(ports.1)}},
+        {route: [{destination: {host: \(service), port: {number: 9080}}}]}]}}
+      """
   }
 
   /// A Gateway for a wildcard, with a route of its own.
   mutating func addWildcard(ports: (UInt16, UInt16), isIstio: Bool) throws {
-    let documents = Self.exposure("old", ports: ports, isIstio: isIstio).documents(for: "wild.test").joined(separator: "---\n")
+    let documents = Self.documents("old", "wild.test", ports: ports, isIstio: isIstio)
     try apply(documents.replacing("wild.test", with: "'*.test'").replacing(Exposure.label.value, with: "hand"))
   }
 
@@ -79,7 +107,7 @@ private struct Scene {
     let all = (objects + Fixture.changeSet(text).objects).enumerated().map { StoredObject($1, created: UInt64($0 + 1)) }
     let gateway = try Fixture.workload(
       nil, namespace: "istio-system", labels: GatewayDefinition.nodeDefault.labels, isGateway: true)
-    let services = try ["web", "next", "old", "auth"].map { try Fixture.workload($0) }
+    let services = try Self.services()
     return MeshSnapshot.compile(
       revision: 1, registryVersion: 1, objects: all, workloads: [gateway] + services, settings: try Fixture.settings()
     ).snapshot.gateways
@@ -187,8 +215,9 @@ private struct Scene {
 
   @Test func `the same draws find each loss of a run that just writes its objects anew`() throws {
     let outcome = try secondRuns(100) { scene, exposure in
+      // The host comes back under other names, which no policy has.
       scene.objects.removeAll(where: Exposure.hasWritten)
-      try scene.apply(exposure.documents(for: Scene.host).joined(separator: "---\n"))
+      try scene.apply(exposure.documents(for: Scene.host).joined(separator: "---\n").replacing("shop-test\n", with: "new\n"))
       return []
     }
     #expect(Set(outcome.losses.flatMap(\.guards)).isSuperset(of: Self.guards), "\(outcome.losses)")
@@ -208,18 +237,17 @@ private struct Scene {
         try scene.addWildcard(ports: first, isIstio: isIstio)
         try scene.login("wild", "{kind: \(isIstio ? "VirtualService" : "HTTPRoute"), name: wild-test}")
       } else {
-        try scene.expose(Scene.exposure(ports: first, isIstio: isIstio))
+        try scene.apply(Scene.documents(ports: first, isIstio: isIstio))
         let changes = Scene.changes(isIstio: isIstio, port: first.1)
         for _ in 0...random.index(below: 3) { try changes[random.index(below: changes.count)](&scene) }
       }
       let before = try #require(try scene.guards(at: first.1), "seed \(seed)")
       let isExposed = scene.objects.contains { $0.key.name == Scene.name }
       let second = Scene.exposure(
-        random.chance(0.3) ? "next" : "web", ports: isExposed && random.chance(0.4) ? ports[random.index(below: 2)] : first,
-        isIstio: isIstio != random.chance(0.3))
+        random.chance(0.3) ? "next" : "web", ports: isExposed && random.chance(0.4) ? ports[random.index(below: 2)] : first)
       let refusals = try run(&scene, second)
       guard refusals.isEmpty else {
-        let isSame = second.isIstio == isIstio && second.securePort == first.1
+        let isSame = !isIstio && second.securePort == first.1
         #expect(!isExposed || !isSame, "seed \(seed): \(refusals)")
         refused += 1
         continue
@@ -232,33 +260,33 @@ private struct Scene {
     return (losses, kept, refused)
   }
 
-  @Test(arguments: [false, true], [false, true])
-  func `without edits, a later run leaves what a first run would write`(wasIstio: Bool, isIstio: Bool) throws {
+  @Test(arguments: [false, true])
+  func `without edits, a later run leaves what a first run would write`(wasIstio: Bool) throws {
     for (first, second): ((UInt16, UInt16), (UInt16, UInt16)) in [((80, 443), (8081, 8443)), ((8081, 8443), (80, 443))] {
       var (twice, once) = (Scene(), Scene())
-      try twice.expose(Scene.exposure(ports: first, isIstio: wasIstio))
-      #expect(try twice.expose(Scene.exposure("next", ports: second, isIstio: isIstio)).refusals == [])
-      try once.expose(Scene.exposure("next", ports: second, isIstio: isIstio))
-      #expect(Set(twice.objects) == Set(once.objects))
+      try twice.apply(Scene.documents(ports: first, isIstio: wasIstio))
+      #expect(try twice.expose(Scene.exposure("next", ports: second)).refusals == [])
+      try once.expose(Scene.exposure("next", ports: second))
+      // The certificate of a host that has moved stays in the gateways' namespace.
+      let differing = Set(Set(twice.objects).symmetricDifference(once.objects).map(\.key.kind))
+      #expect(differing == (wasIstio ? [.certificate, .kubernetesGateway, .referenceGrant] : []))
+      #expect(try twice.guards(at: second.1) == [] && twice.guards(at: first.1) == nil)
     }
   }
 
-  @Test func `a host stays at its address and at its own gateways`() throws {
+  @Test func `a host stays at its address`() throws {
     var (scene, inner) = (Scene(), Scene.exposure())
     try scene.expose(inner)
-    let own = ObjectKey(kind: .kubernetesGateway, namespace: "default", name: Scene.name)
-    #expect(try scene.expose(Scene.exposure(isIstio: true), dedicated: [own]).refusals.count == 1)
     inner.addresses = ["10.0.0.9"]
     try scene.expose(inner)
-    #expect(try scene.expose(Scene.exposure()).written.contains { $0.document.contains("10.0.0.9") })
-    #expect(try scene.expose(Scene.exposure(isIstio: true)).refusals.joined().contains("spec.addresses"))
+    #expect(try scene.expose(Scene.exposure()).written.contains { $0.text.contains("10.0.0.9") })
   }
 
   @Test(arguments: [
-    ("ports: ['8443']", true), ("ports: ['443']", true), ("ports: ['443', '8443']", false), ("ports: ['9000']", false),
-    ("hosts: [shop.test]", true), ("hosts: [shop.test, 'shop.test:*']", false),
+    ("ports: ['8443']", true), ("ports: ['443']", false), ("ports: ['443', '8443']", false), ("ports: ['9000']", false),
+    ("hosts: ['shop.test:8443']", true), ("hosts: [shop.test, 'shop.test:*']", false),
   ])
-  func `a port does not change under a policy that tells the two apart`(operation: String, isRefused: Bool) throws {
+  func `a port does not change if a policy holds only at the old one`(operation: String, isRefused: Bool) throws {
     var scene = Scene()
     try scene.expose(Scene.exposure(ports: (80, 8443)))
     try scene.add(
@@ -278,7 +306,7 @@ private struct Scene {
   func `at a shared port, only the exposed hosts get the gateway's forwarded headers`(isIstio: Bool) throws {
     var scene = Scene()
     try scene.addWildcard(ports: (80, 443), isIstio: isIstio)
-    try scene.expose(Scene.exposure(isIstio: isIstio))
+    try scene.expose(Scene.exposure())
     func isExposed(_ host: String, _ listener: GatewayListener) -> Bool {
       let bytes = Array(host.utf8)
       return listener.exposedHosts?.contains(bytes.span) == true
@@ -296,7 +324,8 @@ private struct Scene {
     #expect(try scene.expose(Scene.exposure(), host: "b.test").remarks == [])
     var byHost = scene
     try byHost.add(
-      .authorizationPolicy, "host", in: "istio-system", "action: DENY, rules: [{to: [{operation: {hosts: ['shop.test:*']}}]}]")
+      .authorizationPolicy, "host", in: "istio-system",
+      "action: DENY, rules: [{to: [{operation: {hosts: [shop.test, 'shop.test:*']}}]}]")
     #expect(try byHost.expose(Scene.exposure(), host: "b.test").remarks.count == 1)
     try scene.login("login", "{kind: HTTPRoute, name: shop-test}")
     #expect(try scene.expose(Scene.exposure(), host: "b.test").remarks.count == 1)

@@ -5,7 +5,7 @@ import Testing
 @testable import MeshObjects
 @testable import SnapshotModel
 
-/// Istio's Gateways and Ingresses take ports from the Gateway API: the compiler, the status and the warnings agree.
+/// Istio's Gateways and Ingresses exclude some listeners of the Gateway API: the compiler, the status and the warnings agree.
 @Suite struct GatewayDisplacementTests {
   private static let key = ObjectKey(kind: .kubernetesGateway, namespace: "default", name: "door")
   private static let door = """
@@ -67,12 +67,15 @@ import Testing
     ([istio(443, "bind: 127.0.0.9")], ["https"]), ([istio(8443), service(8443, to: 443)], ["https"]),
     ([istio(443), service(443, to: 8443)], []), ([ingress()], ["http"]),
     ([ingress("tls: [{secretName: missing}]")], ["http", "https"]), ([ingress(), foreignClass], []),
+    ([istio(80).replacing("'*'", with: "a.test")], []), ([istio(443).replacing("'*'", with: "a.test")], ["https"]),
+    ([istio(80, "bind: 0.0.0.0").replacing("'*'", with: "a.test")], ["http"]),
+    ([ingress("tls: [{hosts: [a.test], secretName: a}]")], ["http"]),
   ]
 
   @Test(arguments: cases)
   func `a listener that is not opened is warned of, and its Gateway is not programmed`(added: [String], lost: [String]) throws {
     let (text, workload) = (Self.text([Self.door] + added), try Self.workload())
-    let opened = try Fixture.compile(text, [workload]).snapshot.gateways.filter { $0.gateways == ["default/door"] }
+    let opened = try Fixture.compile(text, [workload]).snapshot.gateways.filter { $0.gateways.contains("default/door") }
     #expect(opened.count == 2 - lost.count)
     #expect(opened.allSatisfy { !lost.contains($0.port == 80 ? "http" : "https") })
 

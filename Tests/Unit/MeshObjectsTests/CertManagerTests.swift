@@ -57,15 +57,12 @@ import Testing
 
   @Test(arguments: ["shop.test", "*.shop.test", "a-b.test", String(repeating: "a", count: 63) + ".test"])
   func `expose writes objects without findings`(host: String) throws {
-    var exposure = Exposure(
+    let exposure = Exposure(
       namespace: "shop", service: "web", port: 80, issuer: ObjectKey(kind: .clusterIssuer, namespace: "", name: "ca"))
     let issuer = Exposure.clusterIssuer(
       "ca", server: try HTTPURL(parsing: "https://ca.test/"), email: "a: #b", authorities: [1])
     let set = read(issuer, exposure.documents(for: host).joined(separator: "---\n"))
     #expect(set.objects.count == 5 && set.findings.isEmpty, "\(set.findings)")
-    exposure.isIstio = true
-    let istio = read(exposure.documents(for: host).joined(separator: "---\n"))
-    #expect(istio.findings.isEmpty && Exposure.isIstio(at: [443], among: istio.objects), "\(istio.findings)")
     #expect(Exposure.name(of: host) != Exposure.name(of: "a.b.test"))
   }
 

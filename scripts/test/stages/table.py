@@ -129,7 +129,7 @@ LONG = [
     ring("reload"),
     ring("lasting"),
     ring("login", "login", "guard_gaps"),
-    ring("guards", "guards", "guard_properties", "--seed=1"),
+    ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
     ring("problems", lanes=2),
     ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
     ring("explain", "explain_properties", "--seed=1"),
@@ -150,7 +150,7 @@ LONG = [
     ring("moving-address", "moving_address"),
     ring("dashboard"),
     ring("symbols", "symbols", "oldest_libraries"),
-    ring("upgrade", "upgrade", "preparations", after=("earlier",)),
+    ring("upgrade", "upgrade", "preparations", "expose_upgrade", after=("earlier",)),
     # It judges how long failures last, and makes load of its own.
     ring("chaos", "history", "chaos", lanes=2),
     tour("release-tour", PROGRAM, "release"),

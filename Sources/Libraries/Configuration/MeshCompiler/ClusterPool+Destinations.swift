@@ -1,9 +1,12 @@
+import MeshObjects
 import SnapshotModel
 
 /// Where the destinations of rules lead.
 extension ClusterPool {
   /// The destination for a client; nil when the subset is not defined by the rule in force.
   mutating func cluster(service: Int, port: Int, subset: String?, client: ClientScope) -> ClusterIndex? {
+    // A workload could call the target of an exposed host past that host's guards.
+    if !client.isGateway, catalog.entries[service].service.host.hasSuffix(Exposure.entryDomain) { return nil }
     let rule = rule(forService: service, client: client)
     let definition = subset.flatMap { rule?.subset($0) }
     if subset != nil && definition == nil { return nil }

@@ -201,8 +201,10 @@ struct CompiledRoutes {
         compiler.compile(servers, &cache, pool: &pool, findings: &gatewayFindings)
       }
       if let gatewayAPI = sources.gatewayAPI {
-        found += compiler.compile(
+        let added = compiler.compile(
           gatewayAPI, owning: sources.owningGateways, beside: servers, pool: &pool, findings: &gatewayFindings)
+        let shared = SharedPorts(servers: servers, addresses: compiler.site.addresses, teams: sources.settings.teams)
+        found = shared.join(found, added)
       }
       ports.add(found, of: compiler.workload) { created[$0] ?? sources.gatewayAPI?.created[$0] }
     }

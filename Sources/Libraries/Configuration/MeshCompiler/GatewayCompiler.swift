@@ -38,7 +38,7 @@ struct GatewayCompiler {
       : CredentialIndex(objects, namespace: workload.namespace)
   }
 
-  private var site: GatewaySite {
+  var site: GatewaySite {
     GatewaySite(workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
   }
 
@@ -78,17 +78,14 @@ struct GatewayCompiler {
     return result
   }
 
-  /// Ports of the Gateway API's Gateways, where Istio's leave them free.
+  /// Ports of the Gateway API's Gateways, unless Istio's exclude them.
   func compile(
     _ topology: GatewayAPI.Topology, owning: Set<ObjectKey>, beside servers: IstioServers, pool: inout ClusterPool,
     findings: inout [Finding]
   ) -> [GatewayListener] {
     let gatewayAPI = GatewayAPI.ListenerCompiler(
-      topology: topology, settings: settings, localWorkload: localWorkload, site: site, owning: owning)
-    let owner = { (port: UInt16, isUDP: Bool) -> String? in
-      settings.nodePorts?.owner(of: port) ?? servers.holder(of: port, isUDP: isUDP).map { "a port of \($0)" }
-    }
-    var listeners = gatewayAPI.compile(ownedBy: owner, findings: &findings) { target, gateway in
+      topology: topology, settings: settings, localWorkload: localWorkload, site: site, owning: owning, servers: servers)
+    var listeners = gatewayAPI.compile(findings: &findings) { target, gateway in
       let query = DestinationQuery(
         host: target.host, subset: nil, port: target.port, listenerPort: target.port, isUDP: target.isUDP)
       return pool.destination(query, client: topology.scope(of: client, at: gateway))

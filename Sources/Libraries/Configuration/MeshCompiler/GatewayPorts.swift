@@ -109,10 +109,10 @@ extension GatewayListener {
   }
 
   /// Of its Gateways.
-  var keys: [ObjectKey] {
-    gateways.map { name in
+  package var keys: [ObjectKey] {
+    gateways.enumerated().map { index, name in
       ObjectKey(
-        kind: classes.isEmpty ? .gateway : .kubernetesGateway, namespace: String(name.prefix { $0 != "/" }),
+        kind: index < classes.count ? .kubernetesGateway : .gateway, namespace: String(name.prefix { $0 != "/" }),
         name: String(name.drop { $0 != "/" }.dropFirst()))
     }
   }

@@ -143,11 +143,11 @@ public struct SnapshotCompiler: Sendable {
     let listenerPatches = ListenerPatchCompiler(index: patches)
     var unshared = listenerPatches.apply(to: &own, &gateways, workloads)
     unshared += AnnotatedListeners(placements: gatewayAPI?.placements ?? [:]).apply(to: &gateways)
-    ExposedListeners.apply(to: &gateways, objects)
     responses.apply(to: &gateways, &objects, gatewayAPI, teams: settings.teams) { [own, settings] local in
       GatewaySite(workloads.entries[own[local].workload].record, hosts: [settings.localAddress])
     }
     logins.update(&objects, settings)
+    ExposedListeners(objects: objects, topology: gatewayAPI, logins: logins.attachments).apply(to: &gateways)
     unshared += logins.apply(to: &gateways, objects, gatewayAPI, settings) {
       workloads.entries[own[$0.localWorkload].workload].record
     }
@@ -219,6 +219,11 @@ public struct SnapshotCompiler: Sendable {
   /// Ports that gateways of this node leave to others, as compiled last.
   public var displacedPorts: [DisplacedPort] { routes.displacedPorts }
   public var movingAddresses: [MovingAddress] { gatewayAPI?.movingAddresses ?? [] }
+
+  /// The services that a namespace sees.
+  public func services(seenFrom namespace: String) -> [Service] {
+    pool.catalog.visible(from: namespace).map { pool.catalog.entries[$0].service }
+  }
 
   /// Who may call the workload `<namespace>/<name>@<node>`, whatever node that is.
   ///

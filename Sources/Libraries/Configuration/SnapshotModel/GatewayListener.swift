@@ -25,13 +25,14 @@ public struct GatewayPlace: Sendable, Hashable {
 public struct GatewayListener: Sendable {
   /// 0 for a Unix socket.
   public var port: UInt16
-  /// Gateways merged here, `namespace/name`, oldest first.
+  /// Gateways merged here, `namespace/name`: those of the Gateway API and then Istio's, each oldest first.
   public var gateways: [String]
-  /// Of those of the Gateway API, in the same order; empty for Istio's, which have none.
+  /// Of those of the Gateway API, in the same order. Istio's have none.
   public var classes: [String] = []
   /// Of the same Gateways: the labels by which policies select each.
   public var podLabels: [[String: String]] = []
   /// Whose the routes of `table` are, where Gateways share the listener: indices into `gateways`, by virtual host and route.
+  /// The virtual hosts of Istio's Gateways come last, and have no entry.
   public var owners: [[Int]] = []
   /// The gateway workload (identity and facts): index into `MeshSnapshot.localWorkloads`.
   public var localWorkload: Int
@@ -40,11 +41,13 @@ public struct GatewayListener: Sendable {
   /// Hosts answered with a redirect to https; lower case.
   public let httpsRedirectHosts: [String]
   /// The same for looking up.
-  public let redirectHosts: HostSet
+  public var redirectHosts: HostSet
   /// What the port speaks. Listeners of TLS servers share a port, one for each server.
   public var role = Role.http
   /// Server names that lead to a TLS server.
   public var serverNames: [ServerNamePattern] = []
+  /// At a port without TLS, the host names of the Gateway API's listeners.
+  package var plainHosts: [String] = []
   /// Names the server in all snapshots: `namespace/gateway/port name`.
   public var server = ""
   /// The address to open, or `unix://` with a path; nil: the node's address.
@@ -58,8 +61,8 @@ public struct GatewayListener: Sendable {
   public var settings: [ListenerSetting] = []
   /// Nil where no BackendTrafficPolicy bears on it.
   public var responses: ResponsePolicyTable?
-  /// Nil where no Gateway of `expose` is served here.
-  public var exposedHosts: ExposedHosts?
+  /// The hosts of `expose`, at which no client's forwarded headers are believed; nil where there is none.
+  public var exposedHosts: HostSet?
   /// Declared GRPC-WEB: what browsers speak is translated for whatever the routes lead to.
   public var translatesGRPCWeb = false
   /// Who may pass, whichever Gateway's route is taken.
@@ -78,6 +81,16 @@ public struct GatewayListener: Sendable {
 }
 
 extension GatewayListener {
+  public var hasIstioGateways: Bool { gateways.count > classes.count }
+
+  /// The Gateways that a route passes.
+  ///
+  /// - Parameter owner: its entry of `owners`, if it has one.
+  public func gateways(ofOwner owner: Int?) -> [String] {
+    if let owner { return [gateways[owner]] }
+    return hasIstioGateways && !classes.isEmpty ? Array(gateways[classes.count...]) : gateways
+  }
+
   /// What connections of a gateway server are taken for.
   public enum Role: Sendable {
     /// Plaintext HTTP by `table`.
@@ -95,7 +108,15 @@ extension GatewayListener {
     case udp([TCPRoute])
 
     public var isUDP: Bool { if case .udp = self { true } else { false } }
+    public var isPlainHTTP: Bool { if case .http = self { true } else { false } }
     public var isHTTPS: Bool { if case .https = self { true } else { false } }
+    /// The settings of TLS that ends here.
+    public var terminated: ServerTLS? {
+      switch self {
+      case .https(let tls), .tls(let tls, _): tls
+      case .http, .passthrough, .autoPassthrough, .tcp, .udp: nil
+      }
+    }
     /// Whether clients begin with a ClientHello.
     public var isTLS: Bool {
       switch self {

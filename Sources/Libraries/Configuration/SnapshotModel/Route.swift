@@ -43,6 +43,9 @@ public struct Route: Sendable {
 extension Route {
   public var destinations: [WeightedDestination] { if case .forward(let all) = action { all } else { [] } }
 
+  /// The hosts of its destinations.
+  public var services: [String] { destinations.map { ClusterName($0.clusterName)?.host ?? $0.clusterName } }
+
   /// The status with which it turns all its requests away; nil for a route that does not.
   public var refusalStatus: UInt16? {
     if case .directResponse(let status, _) = action { return status >= 400 ? status : nil }
@@ -89,7 +92,8 @@ public struct RouteOrigin: Sendable, Hashable, Codable, CustomStringConvertible 
     self.rule = rule
     self.list = list
   }
-  public var description: String { "\(kind) \(namespace)/\(name) \(list)[\(rule)]" }
+  public var object: String { "\(kind) \(namespace)/\(name)" }
+  public var description: String { "\(object) \(list)[\(rule)]" }
 }
 
 public enum RouteAction: Sendable {

@@ -49,14 +49,23 @@ public struct HostSet: Sendable {
   private let suffixes: SuffixIndex
   public let isEmpty: Bool
 
+  /// The most specific pattern decides, and of two equal ones that of `patterns`.
+  ///
   /// - Parameter patterns: in lower case; `*.example.com` stands for what ends in `.example.com`, `*` for everything.
-  public init(_ patterns: [String]) {
-    let wildcards = patterns.filter { $0.hasPrefix("*") }
-    let names = patterns.filter { !$0.hasPrefix("*") }
-    exact = ByteTable(names.map { (key: Array($0.utf8), value: true) })
-    suffixes = SuffixIndex(wildcards.map { (suffix: Array($0.utf8.dropFirst()), value: 0) })
+  public init(_ patterns: [String], except others: [String] = []) {
+    let own = Set(patterns)
+    let all = own.union(others).sorted()
+    exact = ByteTable(all.filter { !$0.hasPrefix("*") }.map { (key: Array($0.utf8), value: own.contains($0)) })
+    suffixes = SuffixIndex(
+      all.filter { $0.hasPrefix("*") }.map { (suffix: Array($0.utf8.dropFirst()), value: own.contains($0) ? 1 : 0) })
     isEmpty = patterns.isEmpty
   }
 
-  public func contains(_ host: Span<UInt8>) -> Bool { exact[host] != nil || suffixes.value(for: host) != nil }
+  public func contains(_ host: Span<UInt8>) -> Bool { exact[host] ?? (suffixes.value(for: host) == 1) }
+
+  /// A wildcard counts as a name whose first label is `*`.
+  public func covers(_ name: String) -> Bool {
+    let bytes = Array(name.utf8)
+    return contains(bytes.span)
+  }
 }

@@ -119,12 +119,6 @@ extension Explanation {
 }
 
 extension GatewayListener {
-  public func hasRoute(for request: some RequestView, isHTTPS: Bool, _ claims: VerifiedClaims?) -> Bool {
-    var context = RequestContext(port: port, isHTTPS: isHTTPS)
-    context.claims = claims
-    return Router.find(request, context, in: table)?.route != nil
-  }
-
   /// Who may send a request by this listener.
   public func access(for request: some RequestView, isHTTPS: Bool) -> AccessPolicies {
     if accessByGateway.isEmpty { return access }

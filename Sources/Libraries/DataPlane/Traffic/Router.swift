@@ -81,7 +81,7 @@ public enum Router {
     }
   }
 
-  static func alternative(for request: some RequestView, _ context: RequestContext, among host: HostRoutes)
+  package static func alternative(for request: some RequestView, _ context: RequestContext, among host: HostRoutes)
     -> RouteIndex.Alternative?
   {
     var work = RoutingWork()
@@ -138,7 +138,7 @@ public enum Router {
     }
   }
 
-  static func mustUseHTTPS(_ request: some RequestView, _ hosts: HostSet) -> Bool {
+  package static func mustUseHTTPS(_ request: some RequestView, _ hosts: HostSet) -> Bool {
     request.withBytes { bytes in hosts.contains(bytes.extracting(request.host)) }
   }
 

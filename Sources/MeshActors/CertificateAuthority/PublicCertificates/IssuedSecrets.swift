@@ -8,7 +8,7 @@ import Primitives
 /// Reads the Secrets of issuers and certificates, and builds those that the cluster writes.
 package struct IssuedSecrets {
   /// The annotation on Secrets that the cluster has written. Its value is the CA's URL, `account` or `temporary`.
-  private static let mark: String = "mesh-node.io/acme"
+  static let mark: String = "mesh-node.io/acme"
   private static let account: String = "account"
   private static let temporary: String = "temporary"
   private static let issuerName: String = "\(CertManager.group)/issuer-name"

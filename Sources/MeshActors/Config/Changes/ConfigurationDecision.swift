@@ -71,6 +71,18 @@ struct ConfigurationDecision {
         findings: findings))
   }
 
+  /// Returns this decision with further findings, of which a warning refuses a strict change.
+  func adding(_ findings: [Finding], to change: ConfigChange) -> ConfigurationDecision {
+    var answer = reply
+    answer.findings += findings
+    guard case .apply(_, isStrict: true) = change.operation, findings.contains(where: { $0.severity >= .warning }) else {
+      return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
+    }
+    answer.isAccepted = false
+    answer.changes = []
+    return ConfigurationDecision(puts: [], deletes: [], reply: answer)
+  }
+
   /// Writes an object with the generation that follows on the one in force.
   static func put(_ key: RecordKey, _ bytes: [UInt8], _ control: ControlState, _ now: Int64) -> ObjectPut {
     ObjectPut(key: key, bytes: ObjectStamp.write(bytes, over: control.objects[key]?.bytes, at: now))

@@ -30,18 +30,13 @@ extension ConfigurationDecision {
 
     let known: Set<Finding> = Set(LoginAttachments(CompileBudget.fitting(before, domain: ""), teams: teams).findings)
     let namespaces: Set<String> = Set((puts.map(\.key) + deletes).map(\.namespace))
-    var answer: ConfigReply = reply
-    answer.findings += attachments.findings.filter { finding in
+    let found = attachments.findings.filter { finding in
       guard let key = attachments.policies.first(where: { $0.key.description == finding.object })?.key else { return false }
       if reply.findings.contains(where: { $0.object == finding.object && $0.reason == finding.reason }) { return false }
       // A team learns nothing about the policies of others.
       let isVisible: Bool = namespaces.contains(key.namespace) || namespaces.isDisjoint(with: teams)
       return written.contains(RecordKey(key)) || isVisible && !known.contains(finding)
     }
-    if case .apply(_, isStrict: true) = change.operation, answer.findings.count > reply.findings.count {
-      let refusal = ConfigReply(isAccepted: false, revision: reply.revision, changes: [], findings: answer.findings)
-      return ConfigurationDecision(puts: [], deletes: [], reply: refusal)
-    }
-    return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
+    return adding(found, to: change)
   }
 }

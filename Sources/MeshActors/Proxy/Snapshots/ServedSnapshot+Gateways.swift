@@ -1,5 +1,6 @@
 import MeshObjects
 import Problems
+import SnapshotModel
 
 extension ServedSnapshot {
   /// Listeners and servers that this node's gateways leave out, since others have their port or host.
@@ -13,6 +14,11 @@ extension ServedSnapshot {
   /// Listeners and servers whose Secret is missing or unusable.
   private var missingCertificates: [Finding] {
     findings.filter { $0.code == Finding.Code.referenceNotFound && [.spec / "servers", .spec / "listeners"].contains($0.path) }
+  }
+
+  /// Each access parses the certificates of all listeners.
+  public var uncoveredHosts: [Finding] {
+    snapshot.gateways.compactMap { $0.uncoveredHosts(readsFiles: true) }.removingRepeats()
   }
 
   /// The findings that keep clients from a gateway.

@@ -18,6 +18,17 @@ extension SnapshotPublisher {
   /// The limits of the whole mesh for requests to a workload of any node.
   public func patches(ofWorkload key: String) -> WorkloadPatches? { compiler.patches(ofWorkload: key) }
 
+  public func services(seenFrom namespace: String) -> [Service] { compiler.services(seenFrom: namespace) }
+
+  /// Nil while the compiler is stuck or leaves objects out: a dry run would meet the same fault, and hold up its repair.
+  public nonisolated func gatewayDryRun(in view: ClusterView, applications: [WorkloadRecord] = []) -> GatewayDryRun? {
+    if crashWatch?.reasonsNotReady.isEmpty == false { return nil }
+    var settings = layout.settings
+    settings.teams = view.control.rights.teamNames
+    settings.isolatesTenants = view.control.settings.isolatesTenants ?? settings.isolatesTenants
+    return GatewayDryRun(settings, gateways: view.gateways, applications: applications)
+  }
+
   public var exports: [ExportedService] { compiler.exports }
 
   /// The trust domains that a new site, or a new name of this one, cannot have.

@@ -18,7 +18,7 @@ public actor SnapshotPublisher {
 
   private let cluster: ClusterRuntime
   let runtime: ProxyRuntime
-  private let layout: Layout
+  let layout: Layout
   private var inputs: [any SnapshotInput]
   private let subscribers: [any SnapshotSubscriber]
   package private(set) var decoded: DecodedObjects = .init()

@@ -110,10 +110,11 @@ struct AccessCompiler: Sendable {
   private mutating func apply(to listener: inout GatewayListener, of record: WorkloadRecord, _ asked: inout [Known]) {
     var own: [AccessPolicies] = []
     for gateway in listener.passedGateways { own.append(access(at: selection.place(record, passing: gateway), &asked)) }
+    if listener.hasIstioGateways { own.append(access(at: selection.place(record), &asked)) }
     let isAlike = own.allSatisfy { $0 == own.first }
     listener.access =
       isAlike ? own.first ?? access(at: selection.place(record), &asked) : access(at: selection.place(record), &asked)
-    listener.accessByGateway = isAlike ? [] : own
+    listener.accessByGateway = isAlike ? [] : Array(own.prefix(listener.classes.count))
     if !isAlike { Self.markSharedHosts(of: &listener) }
     // Clients outside the mesh have no certificate of it.
     listener.access.mutualTLS = MutualTLSDemand()

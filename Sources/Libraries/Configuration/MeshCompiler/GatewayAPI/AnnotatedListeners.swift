@@ -12,9 +12,9 @@ struct AnnotatedListeners {
     guard placements.values.contains(where: { !$0.infrastructure.listenerSettings.isEmpty }) else { return [] }
     var findings: [Finding] = []
     for (index, listener) in listeners.enumerated() {
-      let own = listener.passedGateways.map(\.key)
+      let own = listener.keys
       let atPort = listeners.filter { $0.localWorkload == listener.localWorkload && $0.place == listener.place }
-        .flatMap(\.passedGateways).map(\.key)
+        .flatMap(\.keys)
       var agreed: [ListenerSetting] = []
       for gateway in own {
         for setting in settings(of: gateway) where !agreed.contains(setting) {

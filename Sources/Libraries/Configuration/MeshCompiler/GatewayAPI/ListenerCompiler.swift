@@ -12,6 +12,7 @@ extension GatewayAPI {
     let site: GatewaySite
     /// Gateways that have gateway workloads of their own.
     let owning: Set<ObjectKey>
+    let servers: IstioServers
 
     private func serves(_ gateway: ObjectKey) -> Bool {
       topology.placements[gateway]?.isServed(by: site, hasOwnGateways: owning.contains(gateway)) ?? false
@@ -43,26 +44,41 @@ extension GatewayAPI {
         + moving.map { address in (address, indices.filter { movingAddresses($0).contains(address) }) }
     }
 
-    /// - Parameter owner: what a port is for already; nil when it is free.
-    func compile(
-      ownedBy owner: (UInt16, _ isUDP: Bool) -> String?, findings: inout [Finding],
-      _ destination: HTTPRouteCompiler.GatewayDestination
-    ) -> [GatewayListener] {
-      let served = topology.listeners.indices.filter {
-        serves(topology.listeners[$0].gateway) && topology.listeners[$0].isServed
+    /// A listener that cannot be served keeps its name from the wildcards of its port, which may be another's.
+    private func closedListeners(among indices: [Int], beside served: [Int], port: UInt16) -> [Int] {
+      indices.filter { index in
+        let listener = topology.listeners[index]
+        guard !listener.isServed, let host = listener.spec.hostname, servers.holder(of: port, against: listener) == nil else {
+          return false
+        }
+        let transport = Topology.transport(listener.spec)
+        let alike = served.map { topology.listeners[$0].spec }.filter { Topology.transport($0) == transport }
+        let names = alike.map { $0.hostname ?? "*" } + servers.on(port).flatMap(\.hosts)
+        return !names.contains(host) && names.contains { HostName.covers($0, host) }
       }
+    }
+
+    /// Those that neither the node nor a server of Istio keeps from their port.
+    private func admitted(_ indices: [Int], to port: UInt16, _ findings: inout [Finding]) -> [Int] {
+      indices.filter { index in
+        let holder = servers.holder(of: port, against: topology.listeners[index])
+        guard let owner = settings.nodePorts?.owner(of: port) ?? holder.map({ "a port of \($0)" }) else { return true }
+        findings.append(conflict(index, "port \(port) is \(owner)"))
+        return false
+      }
+    }
+
+    func compile(findings: inout [Finding], _ destination: HTTPRouteCompiler.GatewayDestination) -> [GatewayListener] {
+      let placed = topology.listeners.indices.filter { serves(topology.listeners[$0].gateway) }
       findings += topology.listeners.filter { serves($0.gateway) }.compactMap(\.missingCertificate)
       var result: [GatewayListener] = []
-      let ports = Dictionary(grouping: served) { GatewayPlace(port: openedPort($0), isUDP: topology.listeners[$0].spec.isUDP) }
+      let ports = Dictionary(grouping: placed) { GatewayPlace(port: openedPort($0), isUDP: topology.listeners[$0].spec.isUDP) }
         .sorted { ($0.key.port, $0.key.name) < ($1.key.port, $1.key.name) }
-      for (place, here) in ports {
+      for (place, all) in ports {
         let port = place.port
+        let here = admitted(all.filter { topology.listeners[$0].isServed }, to: port, &findings)
         if place.isUDP, XDSRole(labels: site.labels) != nil {
           for index in here { findings.append(conflict(index, "port \(port) is UDP, which only a node's own gateway serves")) }
-          continue
-        }
-        if let owner = owner(port, place.isUDP) {
-          for index in here { findings.append(conflict(index, "port \(port) is \(owner)")) }
           continue
         }
         let plain = here.filter { topology.listeners[$0].spec.protocol == "HTTP" }
@@ -70,7 +86,8 @@ extension GatewayAPI {
         for index in excess.sorted() {
           findings.append(conflict(index, "its routes × the hosts of older Gateways on port \(port) compile to too much"))
         }
-        for (bind, indices) in byAddress(here.filter { !excess.contains($0) }) {
+        let served = here.filter { !excess.contains($0) }
+        for (bind, indices) in byAddress(served + closedListeners(among: all, beside: served, port: port)) {
           for var listener in listeners(indices, port: port, &findings, destination) {
             listener.bind = bind
             listener.isAtMovingAddress = indices.contains { movingAddresses($0).contains(bind ?? "") }
@@ -121,6 +138,7 @@ extension GatewayAPI {
       result.gateways = gateways.map(name)
       result.classes = gateways.map(className)
       result.podLabels = gateways.map(podLabels)
+      result.plainHosts = indices.map { topology.listeners[$0].spec.hostname ?? "*" }
       return result
     }
 
@@ -142,7 +160,7 @@ extension GatewayAPI {
         let names = owners.map { topology.listeners[$0].spec.hostname ?? "*" }
         guard let best = names.min(by: HostName.isMoreSpecific) else { continue }
         let own = owners.filter { (topology.listeners[$0].spec.hostname ?? "*") == best }
-        let candidates = candidates(own, host)
+        let candidates = candidates(own.filter { topology.listeners[$0].isServed }, host)
         let routes = compiler.routes(candidates, port: own.first.map { topology.listeners[$0].spec.port } ?? port, destination)
         virtualHosts.add(name: "\(host):\(port)", domains: [host], content: Lazy(HostRoutes(routes)))
         if gateways.count > 1 { ownersByHost.append(routes.map { owner(of: $0, among: candidates, gateways) }) }
@@ -189,7 +207,9 @@ extension GatewayAPI {
           continue
         }
         var one: GatewayListener
-        if spec.protocol == "HTTPS" {
+        if !topology.listeners[index].isServed {
+          one = listener(index, role: .https(ServerTLS(sources: [.missing("the listener is not served")])))
+        } else if spec.protocol == "HTTPS" {
           one = listener(index, role: .https(serverTLS(index)))
           one.table = table([index], port: port, destination).0
         } else if let tls = spec.tls, tls.isPassthrough {

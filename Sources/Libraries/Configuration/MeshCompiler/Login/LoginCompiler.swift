@@ -57,7 +57,6 @@ struct LoginCompiler: Sendable {
     var ofIstio: [[ObjectKey]: [GatewayLogins.Site]] = [:]
     for index in listeners.indices where !listeners[index].table.ports.isEmpty {
       let listener: GatewayListener = listeners[index]
-      let kind: ObjectKind = listener.classes.isEmpty ? .gateway : .kubernetesGateway
       let gateways = listener.keys
       var logins = GatewayLogins()
       let workload: WorkloadRecord = record(listener)
@@ -66,19 +65,20 @@ struct LoginCompiler: Sendable {
       if logins.used.isEmpty, !hasFields { continue }
       logins.all = attachments.logins
       logins.targets = attachments.targets
-      logins.isolatesHosts = kind == .kubernetesGateway
       logins.teams = settings.teams
       logins.guests = Set(logins.used.filter { place.isGuest(attachments.logins[$0]) })
       var reserved: [String: GatewayLogins.ReservedHeader] = [:]
       for source in headers { source.reserve(in: &reserved, at: place) }
       logins.reservedHeaders = reserved.sorted { $0.key < $1.key }.map(\.value)
-      if let topology, kind == .kubernetesGateway, !logins.used.isEmpty {
+      if let topology, !listener.classes.isEmpty, !logins.used.isEmpty {
         let site = GatewaySite(
           workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
         logins.sites = attachments.sites(of: gateways, at: listener, of: site, topology)
-      } else if !logins.used.isEmpty {
-        logins.sites = ofIstio[gateways] ?? gateways.flatMap { attachments.sites(ofIstio: $0, objects) }
-        ofIstio[gateways] = logins.sites
+      }
+      if listener.hasIstioGateways, !logins.used.isEmpty {
+        let sites = ofIstio[gateways] ?? gateways.flatMap { attachments.sites(ofIstio: $0, objects) }
+        ofIstio[gateways] = sites
+        logins.sites += sites
       }
       conflicts += attachments.conflicts(among: logins.sites, at: listener.port)
       if XDSRole(labels: workload.labels) == nil {
@@ -117,7 +117,9 @@ extension LoginAttachments {
   fileprivate func sites(ofIstio key: ObjectKey, _ objects: ConfigStore) -> [GatewayLogins.Site] {
     guard case .gateway(let gateway)? = objects[key]?.stored.object.spec else { return [] }
     let hosts: Set<String> = Set(gateway.servers.flatMap(\.hosts).map { ServerHost($0, namespace: key.namespace).host })
-    return hosts.sorted().map { GatewayLogins.Site(host: $0, routes: routes[key] ?? [], login: login(of: key)) }
+    return hosts.sorted().map {
+      GatewayLogins.Site(host: $0, routes: routes[key] ?? [], login: login(of: key), isIsolated: false)
+    }
   }
 
   fileprivate func sites(
@@ -134,7 +136,7 @@ extension LoginAttachments {
     }.map { listener in
       GatewayLogins.Site(
         host: listener.spec.hostname ?? "*", routes: routes[listener.gateway] ?? [],
-        login: login(of: listener.owner, listener: listener.spec.name))
+        login: login(of: listener.owner, listener: listener.spec.name), isIsolated: true)
     }
   }
 }

@@ -36,10 +36,14 @@ struct PatchIndex: Sendable {
     func order(_ key: ObjectKey, _ filter: EnvoyFilter) -> (Int, Int) {
       (filter.priority, key.namespace == selection.rootNamespace ? 0 : 1)
     }
+    let ofHosts = Set(objects.filter { Exposure.hasWritten($0.object) }.map(\.key))
     for (key, filter) in filters.sorted(by: { order($0.key, $0.filter) < order($1.key, $1.filter) }) {
       for (index, var patch) in filter.patches.enumerated() {
         let name = "\(key)[\(index)]"
         patch.effects = patch.effects.namingCode(after: name)
+        if ofHosts.contains(key), case .bodyLimit(let bytes)? = patch.effects[BuiltinFilterPatch.self] {
+          patch.effects = PatchEffects([BuiltinFilterPatch.countedBodyLimit(bytes)])
+        }
         entries.append(Entry(name: name, key: key, position: index, target: filter.target, patch: patch))
       }
     }

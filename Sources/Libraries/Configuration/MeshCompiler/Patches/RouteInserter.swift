@@ -47,8 +47,9 @@ struct RouteInserter {
     let gateways = listener.gateways
     for port in listener.table.ports.indices {
       for (index, host) in listener.table.ports[port].virtualHosts.enumerated() {
+        let passed = listener.owners.indices.contains(index) ? gateways : listener.gateways(ofOwner: nil)
         let due = insertions.filter {
-          $0.scope.gateways?.isDisjoint(with: gateways) != true
+          $0.scope.gateways?.isDisjoint(with: passed) != true
             && $0.scope.match.holds(forVirtualHostOf: RouteNames($0.route, match: nil, in: host), at: site)
         }
         if due.isEmpty { continue }

@@ -40,7 +40,7 @@ struct ResponsePolicyCompiler {
         }
       }
       let hasRoutes = !attachments.gatewaysOfRoutes.isDisjoint(with: keys + served.map(\.owner))
-      let fallback = keys.first.flatMap { attachments.policy(of: $0) }
+      let fallback = (keys.first { $0.kind == .gateway } ?? keys.first).flatMap { attachments.policy(of: $0) }
       let isUsed = hasRoutes || sections.contains { $0.policy != nil }
       let guests: Set<String> = teams.filter { team in keys.contains { $0.namespace != team } }
       let table =

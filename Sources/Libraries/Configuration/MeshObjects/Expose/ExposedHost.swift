@@ -12,12 +12,44 @@ public struct ExposedHost: Encodable, Sendable {
 
   public let host: String
   public let namespace: String
+  /// It still has Istio's objects, as versions before 0.4.0 wrote them beside Istio's Gateways.
   public let isIstio: Bool
+  /// It was removed, and only keeps its name from a wildcard.
+  public let isClosed: Bool
+  /// False where another Gateway has its name or port.
+  public var isServed: Bool = true
+  public let certificateNamespace: String
   public let httpPort: UInt16?
   public let httpsPort: UInt16?
   public let addresses: [String]
   public let routes: [Route]
   public let options: [String]
+
+  public var gateway: ObjectKey { key(isIstio ? .gateway : .kubernetesGateway) }
+  var route: ObjectKey { key(isIstio ? .virtualService : .httpRoute) }
+  var certificate: ObjectKey { ObjectKey(kind: .certificate, namespace: certificateNamespace, name: gateway.name) }
+  /// Lets the Gateway read a certificate that has stayed with the gateways.
+  var grant: ObjectKey {
+    ObjectKey(kind: .referenceGrant, namespace: certificateNamespace, name: "\(gateway.name).\(namespace)")
+  }
+
+  /// All that it may have, except Secrets. A copy of the host in another namespace may share some of them.
+  var keys: [ObjectKey] {
+    [certificate, gateway, route] + (isIstio ? [] : [key(.httpRoute, ".redirect"), grant])
+      + HostPolicy.allCases.map { $0.key(at: gateway) }
+  }
+
+  func key(_ kind: ObjectKind, _ ending: String = "") -> ObjectKey {
+    ObjectKey(kind: kind, namespace: namespace, name: Exposure.name(of: host) + ending)
+  }
+
+  /// Writes what a first run would.
+  var plainExposure: Exposure {
+    var exposure = Exposure(namespace: namespace, service: "any", port: 80, issuer: certificate)
+    exposure.plainPort = httpPort ?? exposure.plainPort
+    exposure.securePort = httpsPort ?? exposure.securePort
+    return exposure
+  }
 
   public static func all(among all: [MeshObject]) -> [ExposedHost] {
     let written: [MeshObject] = all.filter(Exposure.hasWritten)
@@ -28,7 +60,7 @@ public struct ExposedHost: Encodable, Sendable {
       for host in spec["hosts"].texts { addresses[host] = spec["endpoints"].items.first?["address"].text }
     }
     return written.compactMap { ExposedHost($0, objects, addresses) }.sorted {
-      ($0.host, $0.namespace) < ($1.host, $1.namespace)
+      ($0.host, $0.namespace, $0.isIstio ? 0 : 1) < ($1.host, $1.namespace, $1.isIstio ? 0 : 1)
     }
   }
 
@@ -44,16 +76,18 @@ public struct ExposedHost: Encodable, Sendable {
   private init?(_ gateway: MeshObject, _ objects: [ObjectKey: MeshObject], _ entries: [String: String]) {
     let key = gateway.key
     let isIstio = gateway.key.kind == .gateway
-    let listeners: [GatewayWays.Listener] = GatewayWays.listeners(of: gateway).filter { Exposure.name(of: $0.host) == key.name }
+    let listeners: [HostListener] = HostListener.all(of: gateway).filter { Exposure.name(of: $0.host) == key.name }
     guard let host = listeners.first?.host else { return nil }
     func port(_ scheme: String) -> UInt16? {
-      let own: [GatewayWays.Listener] = listeners.filter { $0.protocol == scheme.uppercased() }
+      let own: [HostListener] = listeners.filter { $0.protocol == scheme.uppercased() }
       return (own.first { $0.name == scheme } ?? own.first)?.port
     }
     func target(_ node: YAMLNode) -> String {
       let name: String = DocumentTree(node["host"] ?? node["name"]).text ?? ""
       let shown: String = entries[name] ?? name
-      return GatewayWays.Backend(node, in: key.namespace).port.map { AddressForm.hostPort(shown, UInt16(clamping: $0)) }
+      return DocumentTree(node["port"]?["number"] ?? node["port"]).number.map {
+        AddressForm.hostPort(shown, UInt16(clamping: $0))
+      }
         ?? shown
     }
     let route: MeshObject? = objects[
@@ -62,6 +96,11 @@ public struct ExposedHost: Encodable, Sendable {
     self.host = host
     namespace = key.namespace
     self.isIstio = isIstio
+    isClosed = listeners.contains { $0.name == HostListener.closedName }
+    let shared = DocumentTree(gateway.tree.nodes(at: ["spec", "listeners", "tls", "certificateRefs", "namespace"]).first).text
+    let isOwn = objects[ObjectKey(kind: .certificate, namespace: key.namespace, name: key.name)] != nil
+    certificateNamespace =
+      isIstio || !isOwn && shared == GatewayDefinition.defaultNamespace ? GatewayDefinition.defaultNamespace : key.namespace
     httpPort = port("http")
     httpsPort = port("https")
     addresses = gateway.tree.nodes(at: ["spec", "addresses", "value"]).compactMap { DocumentTree($0).text }
@@ -71,7 +110,7 @@ public struct ExposedHost: Encodable, Sendable {
         redirect: own.compactMap(ExposedRoute.redirectHost).first)
     }
     let ofPolicies: [String] = HostPolicy.allCases.flatMap { policy in
-      objects[policy.key(of: host, in: key.namespace, isIstio: isIstio)].map { policy.words(for: $0.tree) } ?? []
+      objects[policy.key(at: key)].map { policy.words(for: $0.tree) } ?? []
     }
     options = ofPolicies + (rules.contains(where: ExposedRoute.hasHSTS) ? ["hsts"] : [])
   }

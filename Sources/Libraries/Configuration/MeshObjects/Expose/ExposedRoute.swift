@@ -1,8 +1,21 @@
 import Primitives
 
-/// Writes and updates the rules of an exposed host's route, in either API.
+/// Writes and updates the rules of an exposed host's route.
 struct ExposedRoute {
   typealias Obstacle = ExposureUpdate.Obstacle
+
+  private struct Backend: Hashable {
+    /// `NAME.NAMESPACE` for a Service.
+    let service: String
+    let port: Int?
+
+    init(_ node: YAMLNode, in namespace: String) {
+      let tree = DocumentTree(node)
+      let name = tree["name"].text ?? ""
+      service = (tree["kind"].text ?? "Service") == "Service" ? "\(name).\(tree["namespace"].text ?? namespace)" : name
+      port = tree["port"].number
+    }
+  }
 
   private static let pathPrefix: String = "path-"
   private static let hstsHeader: String = "strict-transport-security"
@@ -10,10 +23,6 @@ struct ExposedRoute {
   private static let hstsValue: String = "max-age=31536000"
 
   private let exposure: Exposure
-  private var isIstio: Bool { exposure.isIstio }
-  private var rulesField: String { isIstio ? "http" : "rules" }
-  private var matchField: String { isIstio ? "match" : "matches" }
-  private var backendPath: ArraySlice<String> { isIstio ? ["route", "destination"] : ["backendRefs"] }
 
   init(_ exposure: Exposure) { self.exposure = exposure }
 
@@ -21,7 +30,7 @@ struct ExposedRoute {
 
   /// Of either API, without Istio's redirect to HTTPS.
   static func rules(of route: YAMLNode) -> [YAMLNode] {
-    route.nodes(at: ["spec", "rules"]) + route.nodes(at: ["spec", "http"]).filter { !ExposureUpdate.isRedirect($0) }
+    route.nodes(at: ["spec", "rules"]) + route.nodes(at: ["spec", "http"]).filter { !IstioHostMove.isRedirect($0) }
   }
 
   /// Nil for a rule that `--path` has not written.
@@ -52,7 +61,6 @@ struct ExposedRoute {
   var backend: YAMLNode {
     let name: YAMLNode = .text(exposure.backendHost)
     let port: YAMLNode = .number(Int(exposure.port))
-    if isIstio { return .map([("host", name), ("port", .map([("number", port)]))]) }
     let kind: [(String, YAMLNode)] = [("group", .text(ObjectKind.gateway.group)), ("kind", .text("Hostname"))]
     return .map((exposure.kind == .service ? [] : kind) + [("name", name), ("port", port)])
   }
@@ -61,36 +69,28 @@ struct ExposedRoute {
 
   private var rule: YAMLNode {
     if exposure.kind == .redirect { return redirect }
-    let action: (String, YAMLNode) =
-      isIstio ? ("route", .list([.map([("destination", backend)])])) : ("backendRefs", .list([backend]))
+    let action: (String, YAMLNode) = ("backendRefs", .list([backend]))
     guard let path = exposure.path else { return .map([action]) }
-    // Istio's prefix would also match /filesystem for /files.
-    let matches: [YAMLNode] =
-      isIstio
-      ? [.map([("uri", .map([("exact", .text(path))]))]), .map([("uri", .map([("prefix", .text(path + "/"))]))])]
-      : [.map([("path", .map([("type", .text("PathPrefix")), ("value", .text(path))]))])]
     let name: String = Self.pathPrefix + String(FNV1a.hash(path.utf8) >> 32, radix: 16)
-    return .map([("name", .text(name)), (matchField, .list(matches)), action])
+    return .map([("name", .text(name)), ("matches", Self.matches(below: path)), action])
+  }
+
+  static func matches(below path: String) -> YAMLNode {
+    .list([.map([("path", .map([("type", .text("PathPrefix")), ("value", .text(path))]))])])
   }
 
   private var redirect: YAMLNode {
     var target: [(String, YAMLNode)] = [
-      ("scheme", .text("https")), (isIstio ? "authority" : "hostname", .text(exposure.service)),
-      (isIstio ? "redirectCode" : "statusCode", .number(308)),
+      ("scheme", .text("https")), ("hostname", .text(exposure.service)),
+      ("statusCode", .number(308)),
     ]
     if exposure.securePort != 443 { target.append(("port", .number(Int(exposure.securePort)))) }
-    if isIstio { return .map([("redirect", .map(target))]) }
     return .map([("filters", .list([.map([("type", .text("RequestRedirect")), ("requestRedirect", .map(target))])]))])
   }
 
   /// A new rule takes requests from an old one, whose filters may guard them.
-  private func rule(like old: YAMLNode?) throws(Obstacle) -> YAMLNode {
+  private func rule(like old: YAMLNode?) -> YAMLNode {
     guard let old else { return rule }
-    let isNamed: Bool = !isIstio && old["name"] != nil && Self.path(of: old) == nil
-    guard !isNamed, old.nodes(at: ["backendRefs", "filters"]).isEmpty, old.nodes(at: ["route", "headers"]).isEmpty else {
-      throw Obstacle(reason: "its rule has a name, or filters at a backend, which a new rule would pass by")
-    }
-    if isIstio { return rule.setting("headers", to: old["headers"]).setting("corsPolicy", to: old["corsPolicy"]) }
     let kept: [YAMLNode] = old.nodes(at: ["filters"]).filter {
       !["URLRewrite", "RequestRedirect", "RequestMirror"].contains(DocumentTree($0)["type"].text)
     }
@@ -100,9 +100,9 @@ struct ExposedRoute {
   // MARK: Updates
 
   func updated(_ route: YAMLNode) throws(Obstacle) -> YAMLNode {
-    let stored: [YAMLNode] = route.nodes(at: ["spec", rulesField])
+    let stored: [YAMLNode] = route.nodes(at: ["spec", "rules"])
     let rules: [YAMLNode] = exposure.path == nil ? try withTarget(stored) : try withPath(stored)
-    return route.putting(.list(rules.map { ExposureUpdate.isRedirect($0) ? $0 : withOptions($0) }), at: ["spec", rulesField])
+    return route.putting(.list(rules.map(withOptions)), at: ["spec", "rules"])
   }
 
   private func withPath(_ stored: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
@@ -112,24 +112,24 @@ struct ExposedRoute {
       return rules
     }
     let own: String = exposure.path ?? ""
-    // In Istio's API the first rule that matches wins.
+    // The rules stand with the longest path first, so this one has the path now.
     let next: Int? = rules.firstIndex { rule in
-      rule[matchField] == nil || Self.path(of: rule).map { own.hasPrefix($0 + "/") } == true
+      rule["matches"] == nil || Self.path(of: rule).map { own.hasPrefix($0 + "/") } == true
     }
     let former: YAMLNode? = next.map { rules[$0] } ?? rules.first { Self.path(of: $0) != nil }
-    rules.insert(try rule(like: former), at: next ?? rules.count)
+    rules.insert(rule(like: former), at: next ?? rules.count)
     return rules
   }
 
   private func withTarget(_ stored: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
     var rules: [YAMLNode] = stored
-    let own: [Int] = rules.indices.filter { Self.path(of: rules[$0]) == nil && !ExposureUpdate.isRedirect(rules[$0]) }
-    let general: [Int] = own.filter { rules[$0][matchField] == nil }
+    let own: [Int] = rules.indices.filter { Self.path(of: rules[$0]) == nil }
+    let general: [Int] = own.filter { rules[$0]["matches"] == nil }
     if own.isEmpty || general.isEmpty && exposure.kind == .redirect {
-      return rules + [try rule(like: rules.first { Self.path(of: $0) != nil })]
+      return rules + [rule(like: rules.first { Self.path(of: $0) != nil })]
     }
     if let first = general.first, exposure.kind == .redirect || Self.redirectHost(of: rules[first]) != nil {
-      rules[first] = try rule(like: rules[first])
+      rules[first] = rule(like: rules[first])
       return rules
     }
     let changed: [YAMLNode] = try replacingBackend(in: own.map { rules[$0] }, general: general.map { rules[$0] })
@@ -139,19 +139,18 @@ struct ExposedRoute {
 
   /// Replaces the backend that the general rules lead to, wherever these rules name it.
   private func replacingBackend(in rules: [YAMLNode], general: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
-    func read(_ node: YAMLNode) -> GatewayWays.Backend { GatewayWays.Backend(node, in: exposure.namespace) }
+    func read(_ node: YAMLNode) -> Backend { Backend(node, in: exposure.namespace) }
     let named: [YAMLNode] = general.flatMap(Self.backends)
-    let present: Set<GatewayWays.Backend> = Set((named.isEmpty ? rules.flatMap(Self.backends) : named).map(read))
-    let wanted: GatewayWays.Backend = exposure.backend
+    let present: Set<Backend> = Set((named.isEmpty ? rules.flatMap(Self.backends) : named).map(read))
+    let wanted: Backend = read(backend)
     if present.contains(wanted) { return rules }
     guard present.count == 1, let old = present.first else {
       throw Obstacle(
         reason: "it has \(present.isEmpty ? "no backend" : "several backends"), and \(exposure.service) is none of them")
     }
     return rules.map { rule in
-      rule.changing(backendPath) { node in
+      rule.changing(["backendRefs"]) { node in
         guard read(node) == old else { return node }
-        if isIstio { return old.service == wanted.service ? node.setting("port", to: backend["port"]) : backend }
         return ["group", "kind", "namespace", "name", "port"].reduce(node) { $0.setting($1, to: backend[$1]) }
       }
     }
@@ -167,18 +166,18 @@ struct ExposedRoute {
     guard exposure.path != nil, Self.path(of: rule) == exposure.path,
       let strips = options.wants(.stripPath, isGiven: options.stripsPath)
     else { return rule }
-    if isIstio { return rule.putting(strips ? .text("/") : nil, at: ["rewrite", "uri"]) }
+    return Self.stripping(strips, rule)
+  }
+
+  static func stripping(_ strips: Bool, _ rule: YAMLNode) -> YAMLNode {
     let rewrite: YAMLNode = .map([("type", .text("ReplacePrefixMatch")), ("replacePrefixMatch", .text("/"))])
     return changing("URLRewrite", at: ["urlRewrite", "path"], of: rule) { _ in strips ? rewrite : nil }
   }
 
   private func withHSTS(_ rule: YAMLNode, _ isWanted: Bool) -> YAMLNode {
     if Self.hasHSTS(rule) == isWanted { return rule }
-    if isIstio {
-      return rule.putting(isWanted ? .text(Self.hstsValue) : nil, at: ["headers", "response", "set", Self.hstsHeader])
-    }
     let header: YAMLNode = .map([("name", .text(Self.hstsHeader)), ("value", .text(Self.hstsValue))])
-    return changing("ResponseHeaderModifier", at: ["responseHeaderModifier", "set"], of: rule) { headers in
+    return Self.changing("ResponseHeaderModifier", at: ["responseHeaderModifier", "set"], of: rule) { headers in
       .list(headers.filter { !Self.isHSTS($0) } + (isWanted ? [header] : []))
     }
   }
@@ -189,13 +188,11 @@ struct ExposedRoute {
       .list(
         names.filter { DocumentTree($0).text?.lowercased() != "authorization" } + (isWanted ? [.text("authorization")] : []))
     }
-    let path: ArraySlice<String> = ["headers", "request", "remove"]
-    if isIstio { return rule.putting(changed(rule.nodes(at: path)), at: path) }
-    return changing("RequestHeaderModifier", at: ["requestHeaderModifier", "remove"], of: rule, by: changed)
+    return Self.changing("RequestHeaderModifier", at: ["requestHeaderModifier", "remove"], of: rule, by: changed)
   }
 
   /// Changes a field of the rule's filter of that type, which comes and goes with its settings.
-  private func changing(_ type: String, at path: ArraySlice<String>, of rule: YAMLNode, by change: ([YAMLNode]) -> YAMLNode?)
+  static func changing(_ type: String, at path: ArraySlice<String>, of rule: YAMLNode, by change: ([YAMLNode]) -> YAMLNode?)
     -> YAMLNode
   {
     var filters: [YAMLNode] = rule.nodes(at: ["filters"])

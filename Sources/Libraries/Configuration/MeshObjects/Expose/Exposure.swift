@@ -1,13 +1,13 @@
 import Primitives
-/// The objects that bring a service to HTTPS under a host name: what `mesh-node expose` writes.
 import Telemetry
 
+/// The objects that bring a service to HTTPS under a host name: what `mesh-node expose` writes.
 public struct Exposure: Sendable {
   struct Document {
     let key: ObjectKey
     let tree: YAMLNode
 
-    var isGateway: Bool { key.kind == .gateway || key.kind == .kubernetesGateway }
+    var object: MeshObject? { ChangeSet([ConfigSource(name: "expose", text: tree.yaml)]).objects.first }
   }
 
   /// What `service` names.
@@ -42,8 +42,6 @@ public struct Exposure: Sendable {
   public var plainPort: UInt16 = 80
   public var securePort: UInt16 = 443
   public var addresses: [String] = []
-  /// Writes Istio's objects instead of the Gateway API's: the two share no port of a gateway.
-  public var isIstio: Bool = false
 
   public init(namespace: String, service: String, port: UInt16, issuer: ObjectKey) {
     self.namespace = namespace
@@ -52,15 +50,16 @@ public struct Exposure: Sendable {
     self.issuer = issuer
   }
 
-  var backend: GatewayWays.Backend { GatewayWays.Backend(ExposedRoute(self).backend, in: namespace) }
-
   private var entryName: String { "to-\(Self.name(of: service.replacing(":", with: "-")))-\(port)" }
   var backendHost: String { kind == .address ? entryName + Self.entryDomain(of: namespace) : service }
 
-  static func entryDomain(of namespace: String) -> String { ".\(namespace).expose.internal" }
+  /// Only gateways can call the hosts below it.
+  package static let entryDomain: String = ".expose.internal"
 
-  /// The ServiceEntry of an address. Hosts with the same target share it. Whoever sees it can call the target past the host's
-  /// guards, so it lies with the nodes' gateways, and only they see it.
+  static func entryDomain(of namespace: String) -> String { ".\(namespace)\(entryDomain)" }
+
+  /// The ServiceEntry of an address. Hosts with the same target share it. It lies with the nodes' gateways, where a
+  /// hardened cluster permits endpoints on loopback.
   ///
   /// - Parameter isForOwnGateways: a host of the namespace has gateways of its own, which have to see it too.
   func entry(isForOwnGateways: Bool) -> Document? {
@@ -80,28 +79,10 @@ public struct Exposure: Sendable {
   package static func hasWritten(_ object: MeshObject) -> Bool { object.meta.labels[label.key] == label.value }
 
   /// Of a Gateway of either API.
-  package static func hosts(of gateway: MeshObject) -> [String] { GatewayWays.listeners(of: gateway).map(\.host) }
+  package static func hosts(of gateway: MeshObject) -> [String] { HostListener.all(of: gateway).map(\.host) }
 
   public static func isHost(_ text: String) -> Bool {
     !AddressForm.isAddress(text) && CertManager.Certificate.isCertifiable(text)
-  }
-
-  /// Whether Istio's Gateways or Ingresses have one of these ports of the default gateway.
-  public static func isIstio(at ports: Set<UInt16>, among objects: [MeshObject]) -> Bool {
-    objects.contains { object in
-      switch object.spec {
-      case .gateway(let gateway):
-        Labels.match(gateway.selector, GatewayDefinition.nodeDefault.labels)
-          && gateway.servers.contains { ports.contains($0.port) }
-      case .ingress(let ingress): ports.contains(80) || ports.contains(443) && !ingress.tls.isEmpty
-      default: false
-      }
-    }
-  }
-
-  /// Istio's Gateway reads Secrets where its gateway runs.
-  public static func certificateNamespace(for namespace: String, isIstio: Bool) -> String {
-    isIstio ? GatewayDefinition.defaultNamespace : namespace
   }
 
   /// The name of a host's objects. Hosts that dashes would confuse, or that are cut, differ by a hash.
@@ -125,7 +106,7 @@ public struct Exposure: Sendable {
 
   /// A Certificate that no Gateway uses.
   ///
-  /// - Parameter attempt: as for `objects(for:retrying:)`.
+  /// - Parameter attempt: as for `objects(for:certifiedIn:retrying:)`.
   public static func certificate(
     _ name: String, in namespace: String, for hosts: [String], by issuer: ObjectKey, retrying attempt: Int64?
   ) -> String {
@@ -147,47 +128,19 @@ public struct Exposure: Sendable {
   /// What a first run writes.
   public func documents(for host: String) -> [String] { objects(for: host).map(\.tree.yaml) }
 
-  /// - Parameter attempt: the time of a retry, in milliseconds since 1970. As an annotation it changes the Certificate, which
-  ///   ends the pause after a failed order.
-  func objects(for host: String, retrying attempt: Int64? = nil) -> [Document] {
+  /// - Parameters:
+  ///   - place: the namespace of the Certificate, where that is not the host's.
+  ///   - attempt: the time of a retry, in milliseconds since 1970. As an annotation it changes the Certificate, which ends the
+  ///     pause after a failed order.
+  func objects(for host: String, certifiedIn place: String? = nil, retrying attempt: Int64? = nil) -> [Document] {
     let name = Self.name(of: host)
-    let secret = YAMLNode.text("\(name)-tls")
-    let place = Self.certificateNamespace(for: namespace, isIstio: isIstio)
-    let certificate = Self.certificateDocument(name, in: place, for: [host], by: issuer, retrying: attempt)
-    return [certificate] + (isIstio ? istioDocuments(name, host, secret) : gatewayAPIDocuments(name, host, secret))
+    let certificate = Self.certificateDocument(name, in: place ?? namespace, for: [host], by: issuer, retrying: attempt)
+    return [certificate] + gatewayAndRoutes(name, host)
   }
 
-  private func istioDocuments(_ name: String, _ host: String, _ secret: YAMLNode) -> [Document] {
-    let hosts = ("hosts", YAMLNode.list([.text(host)]))
-    func server(_ scheme: String, _ port: UInt16, _ tls: [(String, YAMLNode)]) -> YAMLNode {
-      let port = YAMLNode.map([
-        ("number", .number(Int(port))), ("name", .text(scheme)), ("protocol", .text(scheme.uppercased())),
-      ])
-      return .map([("port", port), hosts] + (tls.isEmpty ? [] : [("tls", .map(tls))]))
-    }
-    let servers = [
-      server("http", plainPort, []), server("https", securePort, [("mode", .text("SIMPLE")), ("credentialName", secret)]),
-    ]
-    // `httpsRedirect` would lead to port 443 only.
-    var target: [(String, YAMLNode)] = [("scheme", .text("https")), ("redirectCode", .number(308))]
-    target.append(securePort == 443 ? ("derivePort", .text("FROM_PROTOCOL_DEFAULT")) : ("port", .number(Int(securePort))))
-    let redirect = YAMLNode.map([("match", .list([.map([("port", .number(Int(plainPort)))])])), ("redirect", .map(target))])
-    let route = ExposedRoute(self).firstRule
-    return [
-      Self.document(
-        .gateway, name, in: namespace, [("selector", .map([("istio", .text("ingressgateway"))])), ("servers", .list(servers))]),
-      Self.document(
-        .virtualService, name, in: namespace, [hosts, ("gateways", .list([.text(name)])), ("http", .list([redirect, route]))]),
-    ]
-  }
-
-  private func gatewayAPIDocuments(_ name: String, _ host: String, _ secret: YAMLNode) -> [Document] {
-    func listener(_ scheme: String, _ port: UInt16, _ more: [(String, YAMLNode)] = []) -> YAMLNode {
-      let fields: [(String, YAMLNode)] = [
-        ("name", .text(scheme)), ("hostname", .text(host)), ("port", .number(Int(port))),
-        ("protocol", .text(scheme.uppercased())),
-      ]
-      return .map(fields + more)
+  private func gatewayAndRoutes(_ name: String, _ host: String) -> [Document] {
+    func listener(_ scheme: String, _ port: UInt16, tls: YAMLNode? = nil) -> YAMLNode {
+      HostListener(name: scheme, protocol: scheme.uppercased(), port: port, host: host).tree(tls: tls)
     }
     func route(_ own: String, at listener: String, _ rule: YAMLNode) -> Document {
       let parent = YAMLNode.map([("name", .text(name)), ("sectionName", .text(listener))])
@@ -195,10 +148,10 @@ public struct Exposure: Sendable {
         .httpRoute, own, in: namespace,
         [("parentRefs", .list([parent])), ("hostnames", .list([.text(host)])), ("rules", .list([rule]))])
     }
-    let tls = YAMLNode.map([("certificateRefs", .list([.map([("name", secret)])]))])
+    let tls = YAMLNode.map([("certificateRefs", .list([.map([("name", .text("\(name)-tls"))])]))])
     var gateway: [(String, YAMLNode)] = [
       ("gatewayClassName", .text(GatewayAPI.className)),
-      ("listeners", .list([listener("http", plainPort), listener("https", securePort, [("tls", tls)])])),
+      ("listeners", .list([listener("http", plainPort), listener("https", securePort, tls: tls)])),
     ]
     if !addresses.isEmpty { gateway.append(("addresses", .list(addresses.map { .map([("value", .text($0))]) }))) }
     var target: [(String, YAMLNode)] = [("scheme", .text("https")), ("statusCode", .number(308))]

@@ -38,7 +38,19 @@ public struct HostOptions: Sendable {
     changesLogin || addsGuard || users != nil || groups != nil || hsts || compresses || bodyBytes != nil || rate != nil
       || !removed.isSubset(of: [.stripPath])
   }
-  var addsGuard: Bool { provider != nil || passwords != nil || sources != nil }
+  private var addsGuard: Bool { provider != nil || passwords != nil || sources != nil }
+
+  /// Whether the user has asked to change or remove this policy.
+  func names(_ policy: HostPolicy) -> Bool {
+    switch policy {
+    case .login: changesLogin || passwords != nil || !removed.isDisjoint(with: [.login, .passwords])
+    case .users: users != nil || groups != nil || !removed.isDisjoint(with: [.login, .allowUser, .allowGroup])
+    case .sources: sources != nil || removed.contains(.allowFrom)
+    case .body: bodyBytes != nil || removed.contains(.maxBody)
+    case .rate: rate != nil || removed.contains(.rateLimit)
+    case .compression: compresses || removed.contains(.compress)
+    }
+  }
 
   /// Nil where the option stays as it is.
   func wants(_ name: Name, isGiven: Bool) -> Bool? { isGiven ? true : removed.contains(name) ? false : nil }

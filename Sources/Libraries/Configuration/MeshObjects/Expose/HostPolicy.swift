@@ -1,11 +1,14 @@
+import Primitives
+
 /// An object that options of `expose` give a host.
-enum HostPolicy: CaseIterable {
+package enum HostPolicy: CaseIterable {
   case login, users, sources, body, rate, compression
 
-  /// In Istio's API, a policy that selects the gateway stands in the gateway's namespace.
-  func key(of host: String, in namespace: String, isIstio: Bool) -> ObjectKey {
-    let name: String = Exposure.name(of: host)
-    let place: String = Exposure.certificateNamespace(for: namespace, isIstio: isIstio)
+  /// A policy cannot name Istio's Gateway, so it selects the gateway and stands in that one's namespace.
+  package func key(at gateway: ObjectKey) -> ObjectKey {
+    let name = gateway.name
+    let namespace = gateway.namespace
+    let place = gateway.kind == .gateway ? GatewayDefinition.defaultNamespace : namespace
     return switch self {
     case .login: ObjectKey(kind: .securityPolicy, namespace: namespace, name: "\(name).login")
     case .users: ObjectKey(kind: .authorizationPolicy, namespace: place, name: "\(name).users")
@@ -14,6 +17,10 @@ enum HostPolicy: CaseIterable {
     case .rate: ObjectKey(kind: .envoyFilter, namespace: place, name: "\(name).rate")
     case .compression: ObjectKey(kind: .backendTrafficPolicy, namespace: namespace, name: "\(name).compression")
     }
+  }
+
+  static func target(_ gateway: ObjectKey) -> YAMLNode {
+    .map([("group", .text(gateway.kind.group)), ("kind", .text("Gateway")), ("name", .text(gateway.name))])
   }
 
   static func secret(of host: String, in namespace: String, isOfPasswords: Bool) -> ObjectKey {
@@ -32,7 +39,8 @@ enum HostPolicy: CaseIterable {
   func words(for policy: YAMLNode) -> [String] {
     func texts(_ path: ArraySlice<String>) -> [String] { policy.nodes(at: path).compactMap { DocumentTree($0).text } }
     func option(_ name: HostOptions.Name, _ values: [String]) -> [String] {
-      values.isEmpty ? [] : ["\(name.rawValue)=\(values.joined(separator: ","))"]
+      let shown = values.map { $0.contains(",") ? JSONText.quoted($0) : $0 }
+      return values.isEmpty ? [] : ["\(name.rawValue)=\(shown.joined(separator: ","))"]
     }
     let filter: ArraySlice<String> = ["spec", "configPatches", "patch", "value", "typed_config"]
     switch self {

@@ -15,12 +15,11 @@ struct HostPolicyPlan {
   private let objects: [ObjectKey: MeshObject]
   private var options: HostOptions { exposure.options }
 
-  /// - Parameter attached: the policies on the host's Gateway and routes.
-  init(_ exposure: Exposure, host: String, among objects: [ObjectKey: MeshObject], attached: [MeshObject]) {
+  init(_ exposure: Exposure, host: String, among objects: [ObjectKey: MeshObject]) {
     self.exposure = exposure
     self.host = host
     self.objects = objects
-    let others: [MeshObject] = attached.filter { $0.key.kind == .securityPolicy && $0.key != key(.login) }
+    let others = otherLogins
     if options.changesLogin || options.passwords != nil, let other = others.first {
       refusals.append("\(other.key) is the login of \(host), and expose has not written it; delete it first")
     }
@@ -39,8 +38,19 @@ struct HostPolicyPlan {
     plan(.compression, kept(.compression, unless: .compress) ?? (options.compresses ? compression : nil))
   }
 
-  private func key(_ policy: HostPolicy) -> ObjectKey {
-    policy.key(of: host, in: exposure.namespace, isIstio: exposure.isIstio)
+  private var gateway: ObjectKey {
+    ObjectKey(kind: .kubernetesGateway, namespace: exposure.namespace, name: Exposure.name(of: host))
+  }
+
+  private func key(_ policy: HostPolicy) -> ObjectKey { policy.key(at: gateway) }
+
+  /// Those on the host's Gateway or route, which would take precedence over its own.
+  private var otherLogins: [MeshObject] {
+    objects.values.filter { object in
+      guard case .securityPolicy(let login) = object.spec, object.key.namespace == gateway.namespace else { return false }
+      return object.key != key(.login)
+        && login.targets.contains { $0.name == gateway.name && [.kubernetesGateway, .httpRoute].contains($0.kind) }
+    }.sorted { $0.key < $1.key }
   }
 
   private func stored(_ policy: HostPolicy) -> YAMLNode? {
@@ -64,15 +74,7 @@ struct HostPolicyPlan {
     Exposure.document(key(policy).kind, key(policy).name, in: key(policy).namespace, spec, annotations: annotations).tree
   }
 
-  private var targets: (String, YAMLNode) {
-    let group: String = exposure.isIstio ? ObjectKind.gateway.group : GatewayAPI.group
-    let gateway: YAMLNode = .map([
-      ("group", .text(group)), ("kind", .text("Gateway")), ("name", .text(Exposure.name(of: host))),
-    ])
-    return ("targetRefs", .list([gateway]))
-  }
-
-  private var gatewayLabels: YAMLNode { .map([("istio", .text("ingressgateway"))]) }
+  private var targets: (String, YAMLNode) { ("targetRefs", .list([HostPolicy.target(gateway)])) }
 
   // MARK: The login
 
@@ -136,6 +138,13 @@ struct HostPolicyPlan {
     let groups: [String] = options.groups ?? HostPolicy.admitted(by: "groups", in: kept(.users, unless: .allowGroup))
     if users.isEmpty, groups.isEmpty { return nil }
     if !hasProvider { refusals.append("--allow-user and --allow-group need a --login at \(host)") }
+    for user in options.users ?? [] where user.hasPrefix("@") || user.dropFirst().dropLast().contains("*") {
+      remarks.append("--allow-user \(user) admits nobody; write an address, or *@DOMAIN for each domain")
+    }
+    // The name of an LDAP group has commas.
+    for group in options.groups ?? [] where group.contains(",") && !group.contains("=") {
+      remarks.append("'\(group)' is taken as one group; for several, repeat --allow-group")
+    }
     func condition(_ claim: String, _ test: String, _ values: [String]) -> [YAMLNode] {
       values.isEmpty ? [] : [.map([("key", .text("request.auth.claims[\(claim)]")), (test, .texts(values))])]
     }
@@ -151,11 +160,7 @@ struct HostPolicyPlan {
 
   /// DENY, since any other ALLOW policy of the gateway would admit as well.
   private func denial(_ policy: HostPolicy, _ rules: [(String, YAMLNode)]) -> YAMLNode {
-    let ports: [String] = [exposure.plainPort, exposure.securePort].map { "\($0)" }
-    let operation: YAMLNode = .map([("operation", .map([("hosts", .texts([host, "\(host):*"])), ("ports", .texts(ports))]))])
-    let place: [(String, YAMLNode)] = exposure.isIstio ? [("to", .list([operation]))] : []
-    let target: (String, YAMLNode) = exposure.isIstio ? ("selector", .map([("matchLabels", gatewayLabels)])) : targets
-    return document(policy, [target, ("action", .text("DENY")), ("rules", .list(rules.map { .map(place + [$0]) }))])
+    document(policy, [targets, ("action", .text("DENY")), ("rules", .list(rules.map { .map([$0]) }))])
   }
 
   // MARK: Limits and compression
@@ -171,6 +176,7 @@ struct HostPolicyPlan {
     }
     let always: YAMLNode = .map([("default_value", .map([("numerator", .number(100))]))])
     let client: YAMLNode = .map([("entries", .list([.map([("key", .text("remote_address"))])])), bucket(requests)])
+    let pause = YAMLNode.map([("key", .text("retry-after")), ("value", .text("\(seconds)"))])
     return filter(
       .rate, "local_ratelimit.v3.LocalRateLimit",
       [
@@ -178,20 +184,19 @@ struct HostPolicyPlan {
         bucket(Self.unlimitedRequests), ("always_consume_default_token_bucket", .flag(false)),
         ("rate_limits", .list([.map([("actions", .list([.map([("remote_address", .map([]))])]))])])),
         ("descriptors", .list([client])), ("max_dynamic_descriptors", .number(ConfigLimits.limitedValuesMax)),
+        ("response_headers_to_add", .list([.map([("header", pause)])])),
       ])
   }
 
   private func filter(_ policy: HostPolicy, _ type: String, _ settings: [(String, YAMLNode)]) -> YAMLNode {
     let typed: YAMLNode = .map([("@type", .text("type.googleapis.com/envoy.extensions.filters.http.\(type)"))] + settings)
     let value: YAMLNode = .map([("name", .text(key(policy).name)), ("typed_config", typed)])
-    let match: YAMLNode = YAMLNode.map([("context", .text("GATEWAY"))]).putting(
-      exposure.isIstio ? .text(host) : nil, at: ["listener", "filterChain", "sni"])
+    let match: YAMLNode = YAMLNode.map([("context", .text("GATEWAY"))])
     let patch: YAMLNode = .map([
       ("applyTo", .text("HTTP_FILTER")), ("match", match),
       ("patch", .map([("operation", .text("INSERT_FIRST")), ("value", value)])),
     ])
-    let target: (String, YAMLNode) = exposure.isIstio ? ("workloadSelector", .map([("labels", gatewayLabels)])) : targets
-    return document(policy, [target, ("configPatches", .list([patch]))])
+    return document(policy, [targets, ("configPatches", .list([patch]))])
   }
 
   private var compression: YAMLNode {

@@ -26,6 +26,7 @@ extension GatewayAPI {
     private(set) var spared: Set<Seat> = []
     /// The others, with the Gateway or Ingress that has the port.
     private(set) var displaced: [Loss] = []
+    private var outranked: Set<Int> = []
     private var takers: [Int: ObjectKey] = [:]
     private let scope: GatewayScope
     private let teams: Set<String>
@@ -76,6 +77,9 @@ extension GatewayAPI {
     /// The Gateway of Istio or the Ingress that has the port of a listener that no node opens.
     func taker(from listener: Int) -> ObjectKey? { opened.contains(listener) ? nil : takers[listener] }
 
+    /// The listeners that no node opens, because others have their port or host.
+    var excluded: Set<Int> { outranked.union(takers.keys).subtracting(opened) }
+
     /// Why no node opens a listener's port; nil when one does.
     func obstacle(to listener: Int) -> String? {
       opened.contains(listener) ? nil : obstacles[listener] ?? "no gateway serves the Gateway"
@@ -114,10 +118,10 @@ extension GatewayAPI {
           guard let addresses = here[listener.gateway], let placement = topology.placements[listener.gateway] else { continue }
           let port = placement.port(listener.spec.port, at: site)
           let seat = Seat(listener: index, node: node, site: position)
-          if let taker = servers.holder(of: port, isUDP: listener.spec.isUDP) {
+          if let taker = servers.holder(of: port, against: listener) {
             displaced.append(Loss(seat: seat, port: port, taker: taker))
             takers[index] = taker
-            obstacles[index] = "\(taker) has this port, and shares it with no listener of the Gateway API"
+            obstacles[index] = "\(taker) has this port, and cannot share it with the listener"
             continue
           }
           spared.insert(seat)
@@ -140,6 +144,7 @@ extension GatewayAPI {
         if rival == nil { held.append(claim) }
         guard let index = claim.listener else { continue }
         if let rival {
+          outranked.insert(index)
           obstacles[index] = "\(rival.gateway) has this port at the same address"
         } else {
           opened.insert(index)

@@ -11,7 +11,7 @@ extension GatewayAPI {
 
     /// Listeners that some gateway of the cluster leaves out, since a Gateway of Istio or an Ingress has their port.
     public let displacements: [Finding]
-    /// Gateways and ListenerSets with such a listener that no gateway serves.
+    /// Gateways and ListenerSets with a listener that no gateway serves, because another has its port or host.
     public let displaced: Set<ObjectKey>
 
     /// The API groups whose objects get a status.
@@ -47,8 +47,7 @@ extension GatewayAPI {
       let losses: [Occupancy.Loss] = writer.occupancy?.displaced ?? []
       displacements = losses.map { topology.listeners[$0.seat.listener].unserved("port \($0.port) is a port of \($0.taker)") }
         .removingRepeats()
-      displaced = Set(
-        losses.map(\.seat.listener).filter { writer.occupancy?.taker(from: $0) != nil }.map { topology.listeners[$0].owner })
+      displaced = Set((writer.occupancy?.excluded ?? []).map { topology.listeners[$0].owner })
     }
   }
 }

@@ -288,7 +288,7 @@ extension GatewayAPI {
     private static let mixedTermination = Condition(
       "Conflicted", true, "ProtocolConflict", "TLS for one port and host cannot be both terminated and passed through")
 
-    static func transport(_ listener: Listener) -> String {
+    package static func transport(_ listener: Listener) -> String {
       listener.protocol == "HTTPS" ? "TLS" : listener.protocol
     }
 

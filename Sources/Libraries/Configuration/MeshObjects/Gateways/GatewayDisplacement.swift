@@ -50,9 +50,9 @@ package enum GatewayDisplacement {
       else { return nil }
       var finding = Finding(
         severity: .warning, code: Finding.Code.conflictingGateways, object: loss.taker.description, path: .spec,
-        reason: "the listener \(name) of \(owner) would no longer be served: Istio's Gateways and Ingresses share port "
-          + "\(loss.port) with no listener of the Gateway API",
-        hint: "use one API on this port, or another port, or give that Gateway an address of its own (gateway add --for)")
+        reason:
+          "the listener \(name) of \(owner) would no longer be served: it cannot share port \(loss.port) with this object",
+        hint: "give the two different hosts and names and the same protocol, or use another port")
       finding.displaced = owner
       return finding
     }

@@ -1,4 +1,6 @@
-/// The servers of Istio's Gateways and Ingresses at one gateway workload, and the ports that they take from the Gateway API.
+import SnapshotModel
+
+/// The servers of Istio's Gateways and Ingresses at one gateway workload, and the listeners of the Gateway API that they exclude.
 ///
 /// The compiler, the status of Gateways and the warnings of a change all go by this.
 package struct IstioServers {
@@ -10,11 +12,16 @@ package struct IstioServers {
     package let spec: Gateway.Server
     /// The one that the workload opens; nil for a Unix socket.
     package let port: UInt16?
+
+    package var hosts: [String] { spec.bareHosts }
+    /// As `Topology.transport` names it.
+    package var transport: String { spec.protocol.isPlaintextHTTP ? "HTTP" : spec.protocol.needsTLS ? "TLS" : "TCP" }
   }
 
   /// Oldest first.
   package private(set) var all: [Server] = []
-  private var holders: [UInt16: ObjectKey] = [:]
+  private var byPort: [UInt16: [Server]] = [:]
+  private let site: GatewaySite
 
   /// - Parameters:
   ///   - objects: oldest first, with the Gateways that Ingresses come to.
@@ -23,19 +30,41 @@ package struct IstioServers {
     at site: GatewaySite, among objects: [StoredObject], _ scope: GatewayScope, teams: Set<String>,
     openedPort: (UInt16) -> UInt16
   ) {
+    self.site = site
     for stored in objects {
       guard case .gateway(let gateway) = stored.object.spec, site.mayBeConfigured(from: stored.key.namespace, teams: teams),
         scope.selects(gateway, stored.key, namespace: site.namespace, labels: site.labels)
       else { continue }
       for (index, server) in gateway.servers.enumerated() {
         let port: UInt16? = server.bind?.hasPrefix("unix://") == true ? nil : openedPort(server.port)
-        all.append(Server(gateway: stored.key, created: stored.created, index: index, spec: server, port: port))
-        if let port, holders[port] == nil { holders[port] = IngressRules.origin(of: stored.key) }
+        let found = Server(gateway: stored.key, created: stored.created, index: index, spec: server, port: port)
+        all.append(found)
+        if let port { byPort[port, default: []].append(found) }
       }
     }
   }
 
-  /// The Gateway or Ingress that keeps the Gateway API's listeners from a port: at every address, whichever is older, and also
-  /// while its certificate is missing.
-  package func holder(of port: UInt16, isUDP: Bool) -> ObjectKey? { isUDP ? nil : holders[port] }
+  package func on(_ port: UInt16) -> [Server] { byPort[port] ?? [] }
+
+  /// The Gateway or Ingress that keeps a listener from its port: at every address, whichever is older, and also while its
+  /// certificate is missing.
+  package func holder(of port: UInt16, against listener: GatewayAPI.ServedListener) -> ObjectKey? {
+    listener.spec.isUDP ? nil : on(port).first { excludes($0, listener) }.map { IngressRules.origin(of: $0.gateway) }
+  }
+
+  private func excludes(_ server: Server, _ listener: GatewayAPI.ServedListener) -> Bool {
+    let transport = GatewayAPI.Topology.transport(listener.spec)
+    if server.transport != transport || transport == "TCP" || server.hosts.contains(listener.spec.hostname ?? "*") {
+      return true
+    }
+    // Snapshots and patches know a Gateway by its name alone.
+    if server.gateway.namespace == listener.gateway.namespace, server.gateway.name == listener.gateway.name { return true }
+    // An Envoy cannot choose a plain port's policies by the route, and a socket for all addresses leaves none for others.
+    return transport == "HTTP" && XDSRole(labels: site.labels) != nil || NodePorts.isEveryAddress(server.spec.bind)
+  }
+}
+
+extension Gateway.Server {
+  /// In lower case, and without the namespaces that may use them.
+  var bareHosts: [String] { hosts.map { $0.split(separator: "/").last?.lowercased() ?? $0 } }
 }

@@ -93,6 +93,8 @@ enum FindingCode: String {
   case beyondTeam = "MESH0050"
   /// A SecurityPolicy guards nothing, or its login cannot work.
   case login = "MESH0060"
+  /// A change lets more clients reach a page at a gateway.
+  case widenedAccess = "MESH0061"
   case openToOtherSites = "MESH0070"
   case exportWithoutService = "MESH0071"
   case routeOfExport = "MESH0072"
@@ -142,6 +144,9 @@ extension Finding {
     package static let droppedGuard: String = FindingCode.droppedGuard.rawValue
     package static let selector: String = FindingCode.selector.rawValue
     package static let login: String = FindingCode.login.rawValue
+    package static let sharedGatewayPort: String = FindingCode.sharedGatewayPort.rawValue
+    package static let widenedAccess: String = FindingCode.widenedAccess.rawValue
+    package static let invalidGatewayCredential: String = FindingCode.invalidGatewayCredential.rawValue
     public static let hostAccess: String = FindingCode.hostAccess.rawValue
     static let unjudgedProtocol: String = FindingCode.unjudgedProtocol.rawValue
     static let neverMatches: String = FindingCode.neverMatches.rawValue

@@ -31,19 +31,4 @@ extension YAMLNode {
     guard let key = path.first else { return [self] }
     return self[key]?.nodes(at: path.dropFirst()) ?? []
   }
-
-  /// nil where both say the same, in whatever order of keys.
-  func firstDifference(from other: YAMLNode, at path: FieldPath = .root) -> FieldPath? {
-    switch (value, other.value) {
-    case (.mapping(let own), .mapping(let others)):
-      for key in Set((own + others).map(\.key)).sorted() {
-        guard let left = self[key], let right = other[key] else { return path / key }
-        if let found = left.firstDifference(from: right, at: path / key) { return found }
-      }
-      return nil
-    case (.sequence(let own), .sequence(let others)) where own.count == others.count:
-      return own.indices.compactMap { own[$0].firstDifference(from: others[$0], at: path[$0]) }.first
-    default: return JSONText.canonical(self) == JSONText.canonical(other) ? nil : path
-    }
-  }
 }

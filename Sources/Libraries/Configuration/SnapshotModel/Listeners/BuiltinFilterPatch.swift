@@ -3,12 +3,15 @@ public enum BuiltinFilterPatch: PatchSettings {
   case compressor(Compressor, isEnabled: Bool)
   case compressorOnRoute(removesAcceptEncoding: Bool?)
   case bodyLimit(UInt64)
+  /// A limit that counts a body without a length as it passes, where Envoy's filter would hold it.
+  case countedBodyLimit(UInt64)
 }
 
 /// The built-in filters that patches have inserted, as they are on one route.
 public struct RouteFilters: Sendable {
   public private(set) var compressors: [Compressor] = []
   public private(set) var bodyLimit: UInt64?
+  public private(set) var holdsBody: Bool = false
 
   public init() {}
 
@@ -19,7 +22,11 @@ public struct RouteFilters: Sendable {
         compressor.removesAcceptEncoding = removes ?? compressor.removesAcceptEncoding
         compressors.append(compressor)
       case (.compressor(let compressor, isEnabled: true), _): compressors.append(compressor)
-      case (.bodyLimit, .bodyLimit(let bytes)), (.bodyLimit(let bytes), _): bodyLimit = min(bytes, bodyLimit ?? .max)
+      case (.bodyLimit, .bodyLimit(let bytes)), (.bodyLimit(let bytes), _):
+        bodyLimit = min(bytes, bodyLimit ?? .max)
+        holdsBody = true
+      case (.countedBodyLimit, .bodyLimit(let bytes)), (.countedBodyLimit(let bytes), _):
+        bodyLimit = min(bytes, bodyLimit ?? .max)
       default: break
       }
     }

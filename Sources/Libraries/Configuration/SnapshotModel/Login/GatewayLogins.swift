@@ -23,8 +23,11 @@ public struct GatewayLogins: Sendable, Hashable {
     /// The route objects that name its Gateway.
     public let routes: Set<Target>
     public let login: Int?
+    /// In the Gateway API a host belongs only to the listeners that name it most precisely. Istio merges the routes of all.
+    fileprivate let isIsolated: Bool
 
-    public init(host: String, routes: Set<Target>, login: Int?) {
+    public init(host: String, routes: Set<Target>, login: Int?, isIsolated: Bool) {
+      self.isIsolated = isIsolated
       self.host = host
       self.routes = routes
       self.login = login
@@ -71,8 +74,6 @@ public struct GatewayLogins: Sendable, Hashable {
   public var all: [Login] = []
   public var targets: [Target: Int] = [:]
   public var sites: [Site] = []
-  /// In the Gateway API a host belongs only to the listeners that name it most precisely. Istio merges the routes of all.
-  public var isolatesHosts: Bool = false
   /// Those that a request at this listener can meet, in ascending order.
   public var used: [Int] = []
   /// Those of teams and tenants at another's gateway. They guard their routes, and have no say in the gateway's own policies.
@@ -130,7 +131,9 @@ public struct GatewayLogins: Sendable, Hashable {
   /// A route that belongs to several Gateways is guarded if one of them is, by the one that names the host most precisely.
   private func login(ofSitesAt host: String, boundTo route: Target?) -> Int? {
     var covering: [Site] = sites.filter { Self.covers($0.host, host) }
-    if isolatesHosts, let best = covering.map(\.precision).max() { covering.removeAll { $0.precision < best } }
+    if let best = covering.lazy.filter(\.isIsolated).map(\.precision).max() {
+      covering.removeAll { $0.isIsolated && $0.precision < best }
+    }
     let bound: [Site] = covering.filter { site in route.map(site.routes.contains) ?? false }
     let guarded: [Site] = (bound.isEmpty ? covering : bound).filter { $0.login.map { !all[$0].isOpen } ?? false }
     let best: Int? = guarded.map(\.precision).max()

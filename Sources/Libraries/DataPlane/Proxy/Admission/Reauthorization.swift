@@ -41,13 +41,11 @@ enum Reauthorization {
     guard let caller = stream.downstream, caller.port.isGateway, stream.hasPassedGateway, stream.isLongLived,
       let before = caller.gateway(in: stream.state)
     else { return nil }
-    func hasRoute(at gateway: Int, of state: ServingState) -> Bool {
-      guard let request = stream.requestAtGateway else { return true }
-      return state.snapshot.gateways[gateway].hasRoute(for: request, isHTTPS: caller.isTLS, stream.pipeline?.gateway.claims)
-    }
     if let gateway = caller.gateway(in: new) {
-      // A route may have removed the header by which it was chosen.
-      if hasRoute(at: gateway, of: new) || !hasRoute(at: before, of: stream.state) { return nil }
+      guard let request = stream.requestAtGateway,
+        new.snapshot.gateways[gateway].hasWithdrawnRoute(
+          of: request, since: stream.state.snapshot.gateways[before], isHTTPS: caller.isTLS, stream.pipeline?.gateway.claims)
+      else { return nil }
     } else if !new.snapshot.gateways.contains(where: { $0.place == caller.port.listener.gatewayPlace }) {
       // The worker drains the connections of a whole port that closes.
       return nil

@@ -101,7 +101,8 @@ final class ManagedRequest: TimerHandler {
     hasBegunAttempt = true
     let filters = ownFilters
     hideAcceptEncoding(for: filters)
-    return buffer.admit(upTo: filters.bodyLimit) { [unowned exchange] in exchange.beginAttempt() }
+    return buffer.admit(
+      upTo: filters.bodyLimit, then: filters.holdsBody ? { [unowned exchange] in exchange.beginAttempt() } : nil)
   }
 
   /// Applies the manager of a workload that a caller of this node has reached. False when the request has been answered, or waits.

@@ -120,8 +120,9 @@ extension Exchange {
     }
     // A copy of the listener would count references to all of its parts.
     var passed = snapshot.gateways[index].gateways
-    if passed.count > 1, let route = routing.plan.route, let one = snapshot.gateways[index].gateway(of: route) {
-      passed = [passed[one]]
+    if passed.count > 1 {
+      passed = snapshot.gateways[index].gateways(
+        ofOwner: routing.plan.route.flatMap { snapshot.gateways[index].gateway(of: $0) })
     }
     return SelectedFilters(from: local, port: snapshot.gateways[index].port, passing: passed, in: state)
   }

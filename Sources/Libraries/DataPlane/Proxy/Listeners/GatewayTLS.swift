@@ -64,10 +64,11 @@ struct GatewayContexts: Sendable {
   /// The context that connections to a port begin with: the name asked for decides.
   private struct Chooser: Sendable {
     var patterns: [ServerNamePattern]
-    var contexts: [TLSContext]
+    /// Nil for a server without a certificate, whose names must not fall to another.
+    var contexts: [TLSContext?]
     var context: TLSContext?
 
-    func chooses(among others: [(pattern: ServerNamePattern, context: TLSContext)]) -> Bool {
+    func chooses(among others: [(pattern: ServerNamePattern, context: TLSContext?)]) -> Bool {
       patterns == others.map(\.pattern) && zip(contexts, others).allSatisfy { $0 === $1.context }
     }
   }
@@ -79,18 +80,18 @@ struct GatewayContexts: Sendable {
   var files: Set<FileStamp> { Set(contexts.keys.lazy.flatMap(\.files)) }
 
   init(_ snapshot: MeshSnapshot, workloads: [ProxyIdentities.Workload?], after old: GatewayContexts?) {
-    var terminating: [GatewayPlace: [(index: Int, context: TLSContext)]] = [:]
+    var terminating: [GatewayPlace: [(index: Int, context: TLSContext?)]] = [:]
     for (index, listener) in snapshot.gateways.enumerated() {
       ports[listener.place, default: GatewayPort()].add(index, listener)
       guard let tls = listener.role.terminated else { continue }
       let own = workloads.indices.contains(listener.localWorkload) ? workloads[listener.localWorkload] : nil
       let protocols = tls.offered(listener.role.isHTTPS ? GatewayProtocol.http : [])
-      guard let context = context(tls, listener.server, at: listener.place, protocols, own, after: old) else { continue }
-      listenerByContext[ObjectIdentifier(context)] = index
+      let context = context(tls, listener.server, at: listener.place, protocols, own, after: old)
+      if let context { listenerByContext[ObjectIdentifier(context)] = index }
       terminating[listener.place, default: []].append((index, context))
     }
     addWorkloads(snapshot, own: workloads, after: old)
-    for (place, servers) in terminating {
+    for (place, servers) in terminating where servers.contains(where: { $0.context != nil }) {
       let sorted = Self.sorted(servers, snapshot)
       let known = old?.choosers[place].flatMap { $0.chooses(among: sorted) ? $0 : nil }
       let keys = old?.ticketKeys[place] ?? TicketKeys()
@@ -130,14 +131,14 @@ struct GatewayContexts: Sendable {
 
   /// The most specific name first.
   private static func sorted(
-    _ servers: [(index: Int, context: TLSContext)], _ snapshot: MeshSnapshot
-  ) -> [(pattern: ServerNamePattern, context: TLSContext)] {
+    _ servers: [(index: Int, context: TLSContext?)], _ snapshot: MeshSnapshot
+  ) -> [(pattern: ServerNamePattern, context: TLSContext?)] {
     servers.flatMap { server in snapshot.gateways[server.index].serverNames.map { ($0, server.context) } }
       .sorted { ServerNamePattern.isMoreSpecific($0.pattern, $1.pattern) }
   }
 
   private static func chooser(
-    _ sorted: [(pattern: ServerNamePattern, context: TLSContext)], _ keys: TicketKeys
+    _ sorted: [(pattern: ServerNamePattern, context: TLSContext?)], _ keys: TicketKeys
   ) -> Chooser {
     var options = TLSOptions()
     options.resumesSessions = true
@@ -233,16 +234,6 @@ extension GatewayPort {
       if case .keepAlive(let probes) = setting { keepAlive = probes }
     }
     if case .http = listener.role { isPlainHTTP = !expectsProxyProtocol }
-  }
-}
-
-extension GatewayListener.Role {
-  /// The settings of TLS that ends here.
-  fileprivate var terminated: ServerTLS? {
-    switch self {
-    case .https(let tls), .tls(let tls, _): tls
-    case .http, .passthrough, .autoPassthrough, .tcp, .udp: nil
-    }
   }
 }
 

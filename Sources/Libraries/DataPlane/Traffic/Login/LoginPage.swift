@@ -1,3 +1,5 @@
+import Primitives
+
 /// What a browser shows where a login cannot go on by itself.
 public enum LoginPage {
   public static let headers: [(String, String)] = [
@@ -7,14 +9,22 @@ public enum LoginPage {
   /// The query at the logout path that shows the page after a logout.
   public static let endedQuery: String = "ended"
 
-  /// - Parameter target: a path on this host, at which a login begins.
-  public static func html(title: String, _ text: String, linkingTo target: String) -> String {
+  /// - Parameter target: a path on this host, to which the page offers a link.
+  public static func html(title: String, _ text: String, linkingTo target: String, as action: String = "Log in") -> String {
     let link: String = escaped(LoginAttempt.isLocal(target) ? target : "/")
     return """
       <!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><title>\(escaped(title))</title>
       <body style="font: 1.1rem/1.5 system-ui, sans-serif; max-width: 36rem; margin: 15vh auto; padding: 0 1rem">
-      <h1>\(escaped(title))</h1><p>\(escaped(text))</p><p><a href="\(link)">Log in</a></p></html>
+      <h1>\(escaped(title))</h1><p>\(escaped(text))</p><p><a href="\(link)">\(action)</a></p></html>
       """
+  }
+
+  /// For a user whom the policies refuse after a login.
+  public static func refusal(of user: VerifiedClaims, logoutPath: String) -> String {
+    let name = ["email", "preferred_username", "sub"].compactMap { user.claims[$0]?.string }.first ?? "an unknown user"
+    return html(
+      title: "Access denied", "You are logged in as \(name), and this account may not open this page.", linkingTo: logoutPath,
+      as: "Log out")
   }
 
   private static func escaped(_ text: String) -> String {

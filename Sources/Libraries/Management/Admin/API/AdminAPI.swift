@@ -73,6 +73,8 @@ public enum AdminAPI {
   public static let addGateway = Route<GatewayDefinition, GatewayReply>("POST", "/v1/gateways/add", .administer)
   public static let probeGateway: Route<GatewayProbeRequest, GatewayProbeAnswer> = Route(
     "POST", "/v1/gateways/probe", .administer)
+  public static let previewGateways: Route<GatewayPreviewRequest, GatewayPreviewAnswer> = Route(
+    "POST", "/v1/gateways/preview", .administer)
   public static let removeGateway = Route<NameRequest, Reply>("POST", "/v1/gateways/remove", .administer)
 
   // MARK: Membership

@@ -17,7 +17,7 @@ struct AnalysisSource {
     }
     let reachable = await NodeInspection(node: node).reachablePorts(ofAllNodes: query["hosts"] == "all")
     // Analyzers find the conflicts among Istio's Gateways by themselves.
-    let here: [Finding] = await node.snapshots.serving?.unservedListeners ?? []
+    let here: [Finding] = await node.snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts } ?? []
     let anywhere: [Finding] = await ConfigurationReader(node: node).gatewayStatus()?.displacements ?? []
     let closed = node.features.confinement.feed.findings + (here + anywhere).removingRepeats()
     // Only the node has the Secrets that decide whether a login can work.

@@ -42,6 +42,8 @@ public struct GatewayProbeResult: Codable, Sendable {
   public var status: Int?
   /// The gateway as `mesh-node allow` names it, where the target refuses it for lack of a rule.
   public var unallowedCaller: String?
+  /// Nil from a version in which the two APIs cannot share a port. This goes in 0.5.0.
+  var sharesPorts: Bool? = true
 }
 
 public struct GatewayProbeAnswer: Codable, Sendable {

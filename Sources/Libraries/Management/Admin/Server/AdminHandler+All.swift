@@ -60,7 +60,7 @@ extension AdminHandler {
   ]
 
   private static let workloads: [AdminHandler] = [
-    AdminHandler(AdminAPI.services) { await ServiceDirectory(node: $0.node).services() },
+    AdminHandler(AdminAPI.services) { await ServiceDirectory(node: $0.node).services(seenFrom: $0.query["from"]) },
     AdminHandler(AdminAPI.workloads) { call in
       let workloads = ServiceDirectory(node: call.node).workloads()
       return call.query["reasons"] == "true" ? await HealthFailures(node: call.node).addingReasons(to: workloads) : workloads
@@ -80,6 +80,7 @@ extension AdminHandler {
     },
     AdminHandler(AdminAPI.detach) { try await WorkloadRegistrar(node: $0.node, grantee: nil).detach($1) },
     AdminHandler(AdminAPI.probeGateway) { await GatewayProbe(node: $0.node).everywhere($1) },
+    AdminHandler(AdminAPI.previewGateways) { try await GatewayPreview(node: $0.node).answer($1) },
     AdminHandler(AdminAPI.gateways) { GatewayDirectory(node: $0.node).list() },
     AdminHandler(AdminAPI.addGateway) { try await GatewayDirectory(node: $0.node).add($1) }.audited(as: "add-gateway"),
     AdminHandler(AdminAPI.removeGateway) { try await GatewayDirectory(node: $0.node).remove($1) }.audited(as: "remove-gateway"),

@@ -162,7 +162,7 @@ struct ClusterStatus {
     return CertificateInfo(
       name: held.name, kind: held.kind.rawValue, issuer: certificate.issuer, serial: hexString(certificate.serial),
       notBefore: AdminTime.text(seconds: certificate.notBefore), notAfter: AdminTime.text(seconds: certificate.notAfter),
-      state: held.state(at: now).rawValue, note: held.note(at: now))
+      state: held.state(at: now).rawValue, note: held.note(at: now), hosts: held.kind == .gateway ? certificate.hostNames : nil)
   }
 
   private func firstToEnd() async -> [CertificateInfo] {

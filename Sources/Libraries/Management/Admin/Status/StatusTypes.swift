@@ -181,6 +181,8 @@ public struct CertificateInfo: Codable, Sendable, Hashable {
   public var state: String
   /// The problem and its remedy; nil for a valid certificate.
   public var note: String?
+  /// The host names in a gateway's certificate.
+  public var hosts: [String]?
 }
 
 public struct VersionInfo: Codable, Sendable, Hashable {

@@ -23,6 +23,13 @@ struct ServiceDirectory {
     }
   }
 
+  /// - Parameter namespace: nil lists all.
+  func services(seenFrom namespace: String?) async -> [ServiceInfo] {
+    guard let namespace else { return await services() }
+    let visible = Set(await node.snapshots.services(seenFrom: namespace).map { [$0.namespace, $0.host] })
+    return await services().filter { visible.contains([$0.namespace, $0.host]) }
+  }
+
   /// Also those without a port, which no service lists.
   func workloads() -> [WorkloadInfo] {
     let view = node.cluster.view

@@ -35,7 +35,7 @@ package struct IngressRules {
   package static func made(_ key: ObjectKey) -> Bool { key.name.utf8.contains(ASCII.underscore) }
 
   /// The Ingress that a Gateway was made of, or else the Gateway.
-  static func origin(of gateway: ObjectKey) -> ObjectKey {
+  package static func origin(of gateway: ObjectKey) -> ObjectKey {
     let parts = gateway.name.split(separator: "_").map(String.init)
     return parts.count == 2 ? ObjectKey(kind: .ingress, namespace: parts[0], name: parts[1]) : gateway
   }

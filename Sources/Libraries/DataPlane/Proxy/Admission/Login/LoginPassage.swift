@@ -19,6 +19,8 @@ final class LoginPassage {
   var user: (name: String, hash: String?)?
   var client: (name: String, key: [UInt8]?)?
   var issuer: String?
+  /// Set where the user has a session.
+  var logoutPath: String?
 
   /// Whether a later version of the policy asks for nothing else than the request has shown.
   func holds(for login: Login) -> Bool {

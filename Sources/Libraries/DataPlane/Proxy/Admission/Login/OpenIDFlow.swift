@@ -174,7 +174,8 @@ struct OpenIDFlow {
       let error: String = head.formParameter("error") ?? "no code"
       let reason: String = error.printableStart + ProviderTokens.description(head.formParameter("error_description"))
       let refusal: Admission.Refusal = denial("the provider has refused the login: \(reason)", cookies: [used])
-      return Self.errorsOfSettings.contains(error) ? ask(.rejection(reason)) { _ in .refused(refusal) } : .refused(refusal)
+      // Any visitor can write the description, so operators get only the code.
+      return Self.errorsOfSettings.contains(error) ? ask(.rejection(error)) { _ in .refused(refusal) } : .refused(refusal)
     }
     let nonce: String = LoginCookies.nonce(of: verifier)
     return ask(.code(code, verifier: verifier, nonce: nonce, callback: callback(for: attempt.origin))) { answer in

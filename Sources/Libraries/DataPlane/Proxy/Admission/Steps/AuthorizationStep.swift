@@ -1,3 +1,4 @@
+import SnapshotModel
 import Traffic
 
 /// Evaluates DENY and ALLOW policies, and for an allowed call AUDIT and dry-run policies.
@@ -5,10 +6,25 @@ enum AuthorizationStep {
   static func run(_ subject: some AdmissionSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     guard let policies = pipeline.policies else { return .passed }
     if let refusal = pipeline.withCall(of: subject, { policies.refusal(of: $0) }), !passesWithoutIdentity(subject, pipeline) {
-      return .refused(refusal)
+      return .refused(withPage(refusal, for: subject, pipeline))
     }
     if policies.leavesTrace { pipeline.trace(nil, of: subject) }
     return .passed
+  }
+
+  /// A user who has logged in with the wrong account needs to see that, and a way out.
+  @inline(never) private static func withPage(
+    _ plain: Admission.Refusal, for subject: some AdmissionSubject, _ pipeline: AdmissionPipeline
+  ) -> Admission.Refusal {
+    guard let path = pipeline.findings.login?.logoutPath, let user = pipeline.findings.claims,
+      subject.routedRequest?.head.isNavigation == true
+    else { return plain }
+    var refusal = plain
+    refusal.body = Array(LoginPage.refusal(of: user, logoutPath: path).utf8)
+    refusal.fields = (LoginPage.headers + [("cache-control", "no-store")]).map {
+      HeaderOperations.Field(name: Array($0.utf8), value: Array($1.utf8))
+    }
+    return refusal
   }
 
   /// A later filter could still give the request another route, so with one the refusal stands.

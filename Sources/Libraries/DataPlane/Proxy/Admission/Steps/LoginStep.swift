@@ -123,6 +123,7 @@ struct LoginStep {
       guard let admitted else { return result }
       claims = admitted.claims
       session = admitted.claims
+      passage.logoutPath = oidc.logoutPath
       if oidc.forwardsAccessToken { headers.append(("authorization", "Bearer \(admitted.session.accessToken)")) }
       headers.append((oidc.idTokenHeader, (oidc.idTokenHeader == "authorization" ? "Bearer " : "") + admitted.session.idToken))
     }

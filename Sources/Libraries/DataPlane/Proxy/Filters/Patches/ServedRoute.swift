@@ -91,7 +91,7 @@ struct ServedRoutes {
       return route(.gateway(index, reference), of: local, in: state) {
         let listener = state.snapshot.gateways[index]
         var place = PatchedRoute.Place(PatchSite(listener), reference.map { listener.table.names(of: $0) })
-        place.gateways = reference.flatMap(listener.gateway(of:)).map { [listener.gateways[$0]] } ?? listener.gateways
+        place.gateways = listener.gateways(ofOwner: reference.flatMap(listener.gateway(of:)))
         return place
       }
     }

@@ -1,0 +1,73 @@
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Joins the listeners that both APIs have on one port of a gateway. With TLS, the server name chooses among them. Without it they
+/// become one listener, in which a host belongs to the API that names it more precisely.
+struct SharedPorts {
+  let servers: IstioServers
+  /// Where the gateway listens.
+  let addresses: [String]
+  let teams: Set<String>
+
+  func join(_ ofIstio: [GatewayListener], _ ofGatewayAPI: [GatewayListener]) -> [GatewayListener] {
+    let shared = Set(ofIstio.map(\.port)).intersection(ofGatewayAPI.filter { !$0.role.isUDP }.map(\.port))
+    // One socket cannot have all addresses while another has one of them.
+    let divided = shared.intersection((ofIstio + ofGatewayAPI).filter { addresses.contains($0.bind ?? "") }.map(\.port))
+    var joined = byAddress(ofIstio, at: divided)
+    for added in byAddress(ofGatewayAPI, at: divided) {
+      if added.role.isPlainHTTP, let index = joined.firstIndex(where: { $0.place == added.place }) {
+        joined[index] = merge(joined[index], added)
+      } else {
+        joined.append(added)
+      }
+    }
+    return joined
+  }
+
+  private func byAddress(_ listeners: [GatewayListener], at ports: Set<UInt16>) -> [GatewayListener] {
+    listeners.flatMap { listener -> [GatewayListener] in
+      guard listener.bind == nil, ports.contains(listener.port) else { return [listener] }
+      return addresses.map { address in
+        var bound = listener
+        bound.bind = address
+        return bound
+      }
+    }
+  }
+
+  private func merge(_ istio: GatewayListener, _ added: GatewayListener) -> GatewayListener {
+    let theirs = istio.table.ports.flatMap(\.virtualHosts)
+    let named = namesOfIstio(within: added.plainHosts, theirs, port: istio.port)
+    let ofGatewayAPI = HostSet(added.plainHosts, except: named)
+    var merged = istio
+    var table = VirtualHostTable()
+    for (index, host) in added.table.ports.flatMap(\.virtualHosts).enumerated() where ofGatewayAPI.covers(host.domains[0]) {
+      table.add(name: host.name, domains: host.domains, content: host.content)
+      merged.owners.append(added.owners.isEmpty ? host.routes.map { _ in 0 } : added.owners[index])
+    }
+    for host in theirs where !ofGatewayAPI.covers(host.domains[0]) {
+      table.add(name: host.name, domains: host.domains, content: host.content)
+    }
+    // A server without routes keeps its name from the other API's wildcard.
+    for name in named { table.add(name: "\(name):\(istio.port)", domains: [name], content: Lazy(HostRoutes([]))) }
+    merged.table.ports = [table.portTable(istio.port)]
+    merged.gateways = added.gateways + istio.gateways
+    merged.classes = added.classes
+    merged.podLabels = added.podLabels
+    merged.isAtMovingAddress = added.isAtMovingAddress
+    merged.redirectHosts = HostSet(
+      istio.httpsRedirectHosts + named.filter(istio.redirectHosts.covers), except: added.plainHosts)
+    return merged
+  }
+
+  /// The names within the listeners' wildcards that Istio's servers have, or its routes unless they are a team's.
+  private func namesOfIstio(within listeners: [String], _ virtualHosts: [VirtualHost], port: UInt16) -> [String] {
+    let wildcards = HostSet(listeners.filter { $0.hasPrefix("*") })
+    let routed = virtualHosts.filter { host in
+      wildcards.covers(host.domains[0]) && host.routes.contains { !teams.contains($0.origin?.namespace ?? "") }
+    }
+    let names = servers.on(port).flatMap(\.hosts).filter(wildcards.covers) + routed.flatMap(\.domains)
+    return Set(names).subtracting(listeners).sorted()
+  }
+}

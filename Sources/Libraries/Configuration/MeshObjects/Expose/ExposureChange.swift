@@ -1,0 +1,166 @@
+import SnapshotModel
+
+/// What a run of `expose` writes and deletes, and what it may take from its hosts.
+public struct ExposureChange: Sendable {
+  public typealias Document = (key: ObjectKey, text: String)
+
+  /// The steps of a host's move from Istio's objects, which come first.
+  public private(set) var bridge: [Document] = []
+  public private(set) var obsolete: [ObjectKey] = []
+  public private(set) var written: [Document] = []
+  /// They are written, too, and never printed.
+  public internal(set) var secrets: [Document] = []
+  /// What the hosts no longer need, once the rest is written.
+  public private(set) var dropped: [ObjectKey] = []
+  /// With any of these, nothing may be written or deleted.
+  public var refusals: [String] = []
+  public internal(set) var remarks: [String] = []
+  /// The names that the dry run has to compare.
+  public private(set) var hosts: [String] = []
+  /// The configuration with the steps so far.
+  private(set) var objects: [ObjectKey: MeshObject]
+  private let namespace: String
+  /// By the Gateway of each host, as `namespace/name`.
+  private var options: [String: HostOptions] = [:]
+  /// The policies that the user has asked to change.
+  private var asked: Set<String> = []
+
+  init(in namespace: String, among all: [MeshObject]) {
+    self.namespace = namespace
+    objects = Dictionary(all.map { ($0.key, $0) }) { first, _ in first }
+  }
+
+  // MARK: Steps
+
+  mutating func concern(_ host: String, _ given: HostOptions) {
+    let name = Exposure.name(of: host)
+    options["\(namespace)/\(name)"] = given
+    hosts.append(host)
+    for kind in [ObjectKind.gateway, .kubernetesGateway] {
+      let gateway = ObjectKey(kind: kind, namespace: namespace, name: name)
+      asked.formUnion(HostPolicy.allCases.filter(given.names).map { $0.key(at: gateway).description })
+      hosts = (hosts + (own(gateway).map(Exposure.hosts) ?? [])).removingRepeats()
+    }
+  }
+
+  /// Nil unless `expose` has written it.
+  func own(_ key: ObjectKey) -> MeshObject? { objects[key].flatMap { Exposure.hasWritten($0) ? $0 : nil } }
+
+  mutating func write(
+    _ fresh: Exposure.Document, updating update: ((MeshObject) throws(ExposureUpdate.Obstacle) -> YAMLNode)? = nil
+  ) {
+    var tree = fresh.tree
+    if let stored = own(fresh.key) {
+      do { tree = try update?(stored) ?? tree } catch {
+        refusals.append("\(fresh.key) was edited, and expose cannot update it: \(error.reason); change it with mesh-node edit")
+      }
+    } else if objects[fresh.key] != nil {
+      refusals.append("\(fresh.key) exists, and expose has not written it; delete it first")
+    }
+    written.removeAll { $0.key == fresh.key }
+    written.append((fresh.key, tree.yaml))
+    objects[fresh.key] = Exposure.Document(key: fresh.key, tree: tree).object ?? objects[fresh.key]
+  }
+
+  mutating func drop(_ keys: [ObjectKey]) {
+    written.removeAll { keys.contains($0.key) }
+    dropped = (dropped + keys).removingRepeats()
+    for key in keys { objects[key] = nil }
+  }
+
+  /// The objects of a host that no other host needs.
+  func keys(onlyOf host: ExposedHost) -> [ObjectKey] {
+    let copies = ExposedHost.all(among: Array(objects.values)).filter { $0.host == host.host && $0.gateway != host.gateway }
+    let shared = copies.filter { !$0.isClosed }.flatMap(\.keys)
+    return host.keys.filter { own($0) != nil && !shared.contains($0) }
+  }
+
+  mutating func move(_ host: ExposedHost) {
+    let move = IstioHostMove(host, among: objects)
+    refusals += move.obstacles.removingRepeats().map {
+      "\(host.host) moves to the Gateway API, and expose cannot carry over \($0); "
+        + "take that edit out and make it again afterwards, or change the host with mesh-node edit"
+    }
+    bridge += move.bridge.map { ($0.key, $0.tree.yaml) }
+    for document in move.documents { write(document) }
+    for key in keys(onlyOf: host) where key != host.certificate {
+      obsolete.append(key)
+      objects[key] = nil
+    }
+  }
+
+  /// Drops the ServiceEntries of `expose` that no route leads to any more.
+  mutating func dropUnusedEntries() {
+    let entries = objects.values.filter { entry in
+      Exposure.hasWritten(entry)
+        && entry.serviceHosts(domain: "").contains { $0.hasSuffix(Exposure.entryDomain(of: namespace)) }
+    }
+    if entries.isEmpty { return }
+    let backends = objects.values.flatMap { ExposedRoute.rules(of: $0.tree) }.flatMap(ExposedRoute.backends)
+    let used = Set(backends.compactMap { DocumentTree($0["host"] ?? $0["name"]).text })
+    drop(entries.filter { used.isDisjoint(with: $0.serviceHosts(domain: "")) }.map(\.key).sorted())
+  }
+
+  // MARK: The dry run
+
+  /// Refuses the change if anything loses a guard unasked, and says who gains access otherwise.
+  ///
+  /// - Parameter teams: their guards cannot keep the administrator from a host.
+  public mutating func judge(by comparison: GatewayComparison, teams: Set<String>) {
+    if !comparison.isComplete { refusals.append("these hosts have too many routes and policies to tell who would gain access") }
+    for gain in comparison.gains {
+      let given = gain.gateways.compactMap { options[$0] }.first
+      // A name that leaves a wildcard is not meant to keep its settings.
+      let losses = gain.losses.filter { $0.kind == .accessControl || given != nil }
+      let unasked = losses.filter { loss in
+        if loss.kind == .removal(header: "authorization"), given?.removed.contains(.passwords) == true { return false }
+        return !asked.contains(loss.owner) && (loss.namespace == namespace || !teams.contains(loss.namespace))
+      }
+      if !unasked.isEmpty {
+        let words = unasked.map(\.words).joined(separator: " and ")
+        let name = Exposure.name(of: gain.host)
+        refusals.append(
+          "\(gain.audience) would reach \(gain.pages) without \(words); "
+            + "first make that hold for the HTTPRoute or Gateway \(name) of the Gateway API, or remove it")
+      } else if losses.contains(where: { $0.kind == .accessControl }) {
+        remarks.append("this opens \(gain.pages) to \(gain.audience)")
+      }
+    }
+    let deleted = Set((obsolete + dropped).map(\.description))
+    for route in comparison.withdrawnRoutes where !deleted.contains(route) {
+      if isAttachedToHost(route) {
+        refusals.append("\(route) would no longer be served; delete or move it first")
+      } else {
+        remarks.append("\(route) is no longer served, because its host gets a listener of its own")
+      }
+    }
+    for host in hosts { judgeHolders(comparison.holders.filter { $0.host == host }) }
+    refusals = refusals.removingRepeats()
+    remarks = (remarks + comparison.unguardedNames).removingRepeats()
+  }
+
+  private func isAttachedToHost(_ route: String) -> Bool {
+    guard let object = objects.first(where: { $0.key.description == route })?.value else { return false }
+    let parents = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.parents ?? []
+    var names = parents.map { "\($0.namespace ?? object.key.namespace)/\($0.name)" }
+    if case .virtualService(let service) = object.spec {
+      names = GatewayName.resolve(service.gateways, namespace: object.key.namespace)
+    }
+    return names.contains { options[$0] != nil }
+  }
+
+  private mutating func judgeHolders(_ holders: [GatewayComparison.Holder]) {
+    guard let host = holders.first?.host else { return }
+    let name = Exposure.name(of: host)
+    let own = "\(namespace)/\(name)"
+    guard written.contains(where: { $0.key.kind == .httpRoute && $0.key.name == name }),
+      !holders.contains(where: { $0.after == own })
+    else { return }
+    if !obsolete.isEmpty, holders.contains(where: { $0.before == own }) {
+      refusals.append(
+        "\(host) would not be served after its move to the Gateway API, because another Gateway has its name or port")
+    } else if let rival = holders.first(where: { $0.after != nil && !$0.fallsToWildcard })?.after {
+      remarks.append("the Gateway \(rival) has \(host), too, and is served in its place")
+    }
+  }
+}

@@ -1,0 +1,159 @@
+import Primitives
+
+/// Moves a host that an earlier version wrote with Istio's objects to the Gateway API, without a moment in which it is down or open.
+///
+/// `bridge` is written first. It serves nothing yet, because Istio's Gateway has the name. Deleting the old objects then hands
+/// the host over in one revision. The Certificate stays where it is, so nothing has to be ordered.
+struct IstioHostMove {
+  /// The host's objects after the move.
+  private(set) var documents: [Exposure.Document] = []
+  /// The same with policies that hold in both APIs.
+  private(set) var bridge: [Exposure.Document] = []
+  /// The edits that have no counterpart here.
+  private(set) var obstacles: [String] = []
+  private let host: ExposedHost
+
+  init(_ host: ExposedHost, among objects: [ObjectKey: MeshObject]) {
+    self.host = host
+    let fresh = host.plainExposure.objects(for: host.host)
+    let listeners = objects[host.gateway].map { self.listeners(of: $0) } ?? []
+    let service = objects[host.route]?.tree
+    check(service?["spec"], has: ["hosts", "gateways", "http", "exportTo"], in: host.route)
+    if DocumentTree(service)["spec"]["gateways"].texts.count > 1 { obstacles.append("the further gateways of \(host.route)") }
+    let rules = service.map(ExposedRoute.rules)?.map { rule(like: $0) } ?? []
+    for document in fresh where document.key.kind != .certificate {
+      guard document.key.kind == .httpRoute else {
+        add(document.key, document.tree.putting(.list(listeners), at: ["spec", "listeners"]))
+        continue
+      }
+      let isMain = document.key.name == host.gateway.name
+      if isMain, rules.isEmpty { continue }
+      let parents = listeners.filter { ($0["tls"] != nil) == isMain }.map {
+        YAMLNode.map([("name", .text(host.gateway.name))]).setting("sectionName", to: $0["name"])
+      }
+      let names = service?["spec"]?["hosts"] ?? .texts([host.host])
+      let tree = document.tree.putting(.list(parents), at: ["spec", "parentRefs"]).putting(names, at: ["spec", "hostnames"])
+      add(document.key, isMain ? tree.putting(.list(rules), at: ["spec", "rules"]) : tree)
+    }
+    if host.namespace != host.certificateNamespace { addGrant(for: listeners) }
+    for policy in HostPolicy.allCases {
+      guard let old = objects[policy.key(at: host.gateway)], Exposure.hasWritten(old) else { continue }
+      add(policy, like: old)
+    }
+  }
+
+  /// Whether a rule of a VirtualService is the one that sends a whole port to HTTPS.
+  static func isRedirect(_ rule: YAMLNode) -> Bool {
+    let tree = DocumentTree(rule)
+    return tree["redirect"]["scheme"].text == "https" && tree["match"].items.flatMap(\.entries).map(\.key) == ["port"]
+  }
+
+  private mutating func add(_ key: ObjectKey, _ tree: YAMLNode, meanwhile: YAMLNode? = nil) {
+    documents.append(Exposure.Document(key: key, tree: tree))
+    bridge.append(Exposure.Document(key: key, tree: meanwhile ?? tree))
+  }
+
+  private mutating func check(_ node: YAMLNode?, has known: Set<String>, in key: ObjectKey) {
+    obstacles += DocumentTree(node).entries.filter { !known.contains($0.key) }.map { "the field \($0.key) of \(key)" }
+  }
+
+  // MARK: The Gateway
+
+  private mutating func listeners(of gateway: MeshObject) -> [YAMLNode] {
+    guard case .gateway(let spec) = gateway.spec else { return [] }
+    if spec.selector != ["istio": "ingressgateway"] { obstacles.append("the selector of \(gateway.key)") }
+    var listeners: [YAMLNode] = []
+    for (server, written) in zip(spec.servers, gateway.tree.nodes(at: ["spec", "servers"])) {
+      check(written, has: ["port", "hosts", "tls", "name"], in: gateway.key)
+      check(written["tls"], has: server.tls?.mode == .simple ? ["mode", "credentialName"] : [], in: gateway.key)
+      if ![.http, .https].contains(server.protocol) { obstacles.append("the server \(server.portName) of \(gateway.key)") }
+      let place: YAMLNode? = host.namespace == host.certificateNamespace ? nil : .text(host.certificateNamespace)
+      let secret = server.tls?.credentialName.map { YAMLNode.map([("name", .text($0))]).setting("namespace", to: place) }
+      listeners += server.bareHosts.map { name in
+        let section = server.portName + (name == host.host ? "" : "-\(Exposure.name(of: name))")
+        return HostListener(name: section, protocol: server.protocol.rawValue, port: server.port, host: name)
+          .tree(tls: secret.map { .map([("certificateRefs", .list([$0]))]) })
+      }
+    }
+    return listeners
+  }
+
+  private mutating func addGrant(for listeners: [YAMLNode]) {
+    let names = YAMLNode.list(listeners).nodes(at: ["tls", "certificateRefs", "name"]).compactMap { DocumentTree($0).text }
+    let from = YAMLNode.map([
+      ("group", .text(GatewayAPI.group)), ("kind", .text("Gateway")), ("namespace", .text(host.namespace)),
+    ])
+    let to = names.removingRepeats().map {
+      YAMLNode.map([("group", .text("")), ("kind", .text("Secret")), ("name", .text($0))])
+    }
+    let spec: [(String, YAMLNode)] = [("from", .list([from])), ("to", .list(to))]
+    add(host.grant, Exposure.document(.referenceGrant, host.grant.name, in: host.grant.namespace, spec).tree)
+  }
+
+  // MARK: Rules
+
+  private mutating func rule(like old: YAMLNode) -> YAMLNode {
+    let path = ExposedRoute.path(of: old).flatMap { path in
+      let matches = [("exact", path), ("prefix", path + "/")].map { YAMLNode.map([("uri", .map([($0, .text($1))]))]) }
+      return old["match"].map(JSONText.canonical) == JSONText.canonical(.list(matches)) ? path : nil
+    }
+    let strips = path != nil && DocumentTree(old)["rewrite"]["uri"].text == "/"
+    check(
+      old, has: Set(["name", "route", "redirect", "headers", "timeout", "rewrite"] + (path == nil ? [] : ["match"])),
+      in: host.route)
+    check(old["rewrite"], has: strips ? ["uri", "authority"] : ["authority"], in: host.route)
+    check(old["redirect"], has: ["scheme", "authority", "port", "redirectCode"], in: host.route)
+    var rule = YAMLNode.map([]).setting("name", to: old["name"]).setting("matches", to: path.map(ExposedRoute.matches))
+    rule = rule.putting(.list(old.nodes(at: ["route"]).map { backend(like: $0) }), at: ["backendRefs"])
+    rule = ExposedRoute.stripping(strips, rule.putting(old["timeout"], at: ["timeouts", "request"]))
+    rule = ExposedRoute.changing("URLRewrite", at: ["urlRewrite", "hostname"], of: rule) { _ in old["rewrite"]?["authority"] }
+    for (from, to) in [("scheme", "scheme"), ("authority", "hostname"), ("redirectCode", "statusCode"), ("port", "port")] {
+      rule = ExposedRoute.changing("RequestRedirect", at: ["requestRedirect", to], of: rule) { _ in old["redirect"]?[from] }
+    }
+    for (side, type) in [("request", "RequestHeaderModifier"), ("response", "ResponseHeaderModifier")] {
+      for action in ["set", "add", "remove"] {
+        let written = old["headers"]?[side]?[action]
+        let fields = DocumentTree(written).entries.map {
+          YAMLNode.map([("name", .text($0.key)), ("value", .text($0.value.text ?? ""))])
+        }
+        rule = ExposedRoute.changing(type, at: ["\(side)HeaderModifier", action], of: rule) { _ in
+          action == "remove" ? written : .list(fields)
+        }
+      }
+    }
+    return rule
+  }
+
+  private mutating func backend(like old: YAMLNode) -> YAMLNode {
+    check(old, has: ["destination", "weight"], in: host.route)
+    check(old["destination"], has: ["host", "port"], in: host.route)
+    var exposure = host.plainExposure
+    exposure.service = DocumentTree(old)["destination"]["host"].text ?? ""
+    exposure.kind = exposure.service.contains(".") ? .hostname : .service
+    return ExposedRoute(exposure).backend.setting("port", to: old["destination"]?["port"]?["number"])
+      .setting("weight", to: old["weight"])
+  }
+
+  // MARK: Policies
+
+  private mutating func add(_ policy: HostPolicy, like old: MeshObject) {
+    let gateway = host.key(.kubernetesGateway)
+    let key = policy.key(at: gateway)
+    let targets = old.tree.nodes(at: ["spec", "targetRefs"])
+    let others = targets.filter { DocumentTree($0)["kind"].text != "Gateway" || DocumentTree($0)["name"].text != gateway.name }
+    var tree = old.tree.putting(.text(key.namespace), at: ["metadata", "namespace"])
+    tree = tree.putting(nil, at: ["spec", "selector"]).putting(nil, at: ["spec", "workloadSelector"])
+    tree = tree.putting(.list(others + [HostPolicy.target(gateway)]), at: ["spec", "targetRefs"])
+    tree = tree.changing(["spec", "configPatches", "match"]) { $0.putting(nil, at: ["listener", "filterChain", "sni"]) }
+    tree = tree.changing(["spec", "rules"]) { rule in
+      let rest = rule.nodes(at: ["to"]).map {
+        $0.putting(nil, at: ["operation", "hosts"]).putting(nil, at: ["operation", "ports"])
+      }
+      return rule.putting(rest.contains { $0["operation"] == nil } ? nil : .list(rest), at: ["to"])
+    }
+    let both = YAMLNode.list(others + [gateway, host.gateway].map(HostPolicy.target))
+    // A policy that selects the gateway holds in both APIs as it is.
+    add(
+      key, tree, meanwhile: key != old.key ? nil : targets.isEmpty ? old.tree : tree.putting(both, at: ["spec", "targetRefs"]))
+  }
+}

@@ -1,0 +1,82 @@
+import SnapshotModel
+
+/// Tells the objects that may bear on gateways from the rest, so that a dry run need not compile the whole mesh.
+package struct GatewayObjects {
+  private let sites: [GatewaySite]
+  /// Those of the gateways and of the Gateway API's Gateways, and the root namespace.
+  private let namespaces: Set<String>
+  private let hasGatewayAPI: Bool
+
+  package static let kinds: Set<ObjectKind> = GatewayDisplacement.kinds.union(LoginAttachments.kinds).union([
+    .authorizationPolicy, .requestAuthentication, .envoyFilter, .wasmPlugin, .trafficExtension,
+  ])
+
+  /// - Parameter gateways: the Gateways of the Gateway API.
+  package init(sites: [GatewaySite], gateways: [ObjectKey], in index: ConfigurationIndex) {
+    let usual = GatewayDefinition.nodeDefault
+    self.sites = sites + [GatewaySite(name: usual.name, namespace: usual.namespace, labels: usual.publishedLabels, hosts: [])]
+    namespaces = Set(self.sites.map(\.namespace) + gateways.map(\.namespace) + [index.mesh?.rootNamespace].compactMap(\.self))
+    hasGatewayAPI = !gateways.isEmpty
+  }
+
+  /// The part of `contains` that needs no look at other objects.
+  package static func mayContain(_ object: MeshObject, sites: [GatewaySite]) -> Bool {
+    switch object.spec {
+    case .virtualService(let service): service.hosts.isEmpty || service.gateways.contains { $0 != GatewayName.mesh }
+    case .httpRoute(let route): route.common.parents.contains { $0.group == GatewayAPI.group }
+    case .grpcRoute(let route): route.common.parents.contains { $0.group == GatewayAPI.group }
+    case .service(let service): sites.contains { $0.isSelected(by: service, in: object.key.namespace) }
+    default: kinds.contains(object.key.kind)
+    }
+  }
+
+  package func contains(_ object: MeshObject) -> Bool {
+    guard Self.mayContain(object, sites: sites) else { return false }
+    guard let target = object.policyTarget else { return true }
+    return sites.contains { target.singlesOut($0.labels) }
+      || namespaces.contains(object.key.namespace) && (hasGatewayAPI || !target.isChosen)
+  }
+
+  /// Whether it may keep clients out, or show them a certificate. Without such an object, a dry run finds nothing.
+  package static func mayGuard(_ object: MeshObject) -> Bool {
+    switch object.spec {
+    case .virtualService(let service): service.http.contains { $0.directResponse != nil || $0.redirect != nil }
+    case .gateway(let gateway): gateway.servers.contains { $0.tls != nil }
+    case .ingress(let ingress): !ingress.tls.isEmpty
+    case .kubernetesGateway, .securityPolicy: true
+    default: object.policyTarget != nil
+    }
+  }
+
+  /// The hosts that a route can take or give up; `*` for any other object.
+  package static func hosts(concernedBy object: MeshObject) -> [String] {
+    var hosts = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.hostnames ?? []
+    if case .virtualService(let service) = object.spec { hosts = service.hosts.map { $0.lowercased() } }
+    // A short name stands for the host of a service.
+    return hosts.isEmpty || hosts.contains { !$0.contains(".") } ? ["*"] : hosts
+  }
+
+  package static func addresses(among objects: [StoredObject]) -> Set<String> {
+    var found: Set<String> = []
+    for case .kubernetesGateway(let gateway) in objects.map(\.object.spec) { found.formUnion(gateway.askedAddresses) }
+    return found
+  }
+
+  /// Sealed Secrets that stand in for the missing ones of listeners, which open as soon as their certificates are issued.
+  package static func missingCertificates(among objects: [StoredObject]) -> [StoredObject] {
+    var wanted: Set<ObjectKey> = []
+    for stored in objects {
+      var listeners: [GatewayAPI.Listener] = []
+      if case .kubernetesGateway(let gateway) = stored.object.spec { listeners = gateway.listeners }
+      if case .listenerSet(let set) = stored.object.spec { listeners = set.listeners }
+      for reference in listeners.flatMap({ $0.tls?.certificates ?? [] }) {
+        wanted.insert(ObjectKey(kind: .secret, namespace: reference.namespace ?? stored.key.namespace, name: reference.name))
+      }
+    }
+    return wanted.subtracting(objects.map(\.key)).sorted().compactMap { key in
+      let tree = Exposure.document(.secret, key.name, in: key.namespace, []).tree.setting("spec", to: nil)
+        .putting(.text(SealedSecret.redaction), at: ["data", "tls.crt"])
+      return Exposure.Document(key: key, tree: tree).object.map { StoredObject($0, created: .max) }
+    }
+  }
+}

@@ -1,0 +1,176 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// One host at one port of a gateway. It asks the proxy's own router, logins and patches what a request meets there.
+final class HostEntrance {
+  let listener: GatewayListener
+  let routes: [Route]
+  /// A name or a wildcard.
+  private let host: String
+  private let workload: LocalWorkload
+  private let virtualHost: (index: Int, content: VirtualHost)?
+  private var head: RequestHead = .init()
+  private var routesByCondition: [RouteMatch: (routes: HostRoutes, places: [(route: Int, match: Int?)])] = [:]
+  private var policiesByOwner: [Int?: [PageGuard]] = [:]
+  /// The routes and rules that it has looked at.
+  private(set) var work: Int = 0
+
+  init(_ host: String, at listener: GatewayListener, in snapshot: MeshSnapshot) {
+    self.host = host
+    self.listener = listener
+    workload = snapshot.localWorkloads[listener.localWorkload]
+    let name = Self.sample(of: host)
+    _ = head.setAuthority(name)
+    let index = listener.table.ports.isEmpty ? nil : listener.table.virtualHost(for: name.span, onPort: 0)
+    virtualHost = index.map { ($0, listener.table.ports[0].virtualHosts[$0]) }
+    routes = virtualHost?.content.compiled.routes ?? []
+  }
+
+  /// For a wildcard, a name that no more precise one covers.
+  private static func sample(of host: String) -> [UInt8] { Array((host.hasPrefix("*") ? "_" + host.dropFirst() : host).utf8) }
+
+  private var authority: String { listener.port == (listener.role.isTLS ? 443 : 80) ? host : "\(host):\(listener.port)" }
+  func url(_ path: [UInt8]) -> String {
+    "\(listener.role.isTLS ? "https" : "http")://\(authority)\(String(decoding: path, as: UTF8.self))"
+  }
+
+  private var gateway: String {
+    "Gateway\(listener.classes.isEmpty ? "" : ".gateway.networking.k8s.io") \(listener.gateways[0])"
+  }
+
+  /// Nil where no route takes the request.
+  func page(_ probe: Probe) -> Page? {
+    work += 1
+    guard let (index, content) = virtualHost, head.setTarget(path: probe.path, query: nil) else { return nil }
+    let domain = content.domains.first ?? "*"
+    if !listener.role.isTLS, Router.mustUseHTTPS(head, listener.redirectHosts) {
+      let passed = listener.gateways(ofOwner: nil)
+      let owner = "Gateway \(passed[0])"
+      return Page(route: owner, gateways: passed, domain: domain, guards: [PageGuard(.https, of: owner)])
+    }
+    guard let (position, match) = route(under: probe.condition) else { return nil }
+    let route = routes[position]
+    let owner = listener.owners.indices.contains(index) ? listener.owners[index][position] : nil
+    var page = Page(route: route.origin?.object ?? gateway, gateways: listener.gateways(ofOwner: owner), domain: domain)
+    if !listener.role.isTLS, route.onlyRedirectsToHTTPS {
+      page.guards = [PageGuard(.https, of: page.route)]
+      return page
+    }
+    let login = listener.access.logins?.login(of: route.origin, at: domain)
+    let names = RouteNames(route, match: match, in: content)
+    let path = String(decoding: PathRewriting.path(of: head, route, match: match) ?? probe.path, as: UTF8.self)
+    page.services = route.services
+    page.targets = route.destinations.map { $0.clusterName + path }
+    page.isServed = route.refusalStatus == nil && login != GatewayLogins.conflicting
+    if case .redirect = route.action { page.isServed = false }
+    if let login, login != GatewayLogins.conflicting, let found = listener.access.logins?[login] {
+      page.guards.append(PageGuard(.login(found), of: "SecurityPolicy \(found.policy)"))
+    }
+    page.guards += ofListener + policies(of: owner) + filters(on: names, passing: page.gateways)
+    page.guards += Self.checks(of: route).map { [name = page.route] in PageGuard($0, of: name) }
+    if let policy = listener.responses?.policy(on: route.origin, of: owner, host: Self.sample(of: host), after: nil) {
+      page.guards.append(PageGuard(.responses, of: "BackendTrafficPolicy \(policy.name)"))
+    }
+    work += page.guards.count
+    return page
+  }
+
+  private func route(under condition: RouteMatch) -> (route: Int, match: Int?)? {
+    let known = routesByCondition[condition] ?? alternatives(under: condition)
+    routesByCondition[condition] = known
+    let context = RequestContext(port: listener.port, isHTTPS: listener.role.isTLS)
+    return Router.alternative(for: head, context, among: known.routes).map { known.places[$0.route] }
+  }
+
+  /// A route for each alternative that a request with this condition can meet, which asks only for its path.
+  private func alternatives(under condition: RouteMatch) -> (routes: HostRoutes, places: [(route: Int, match: Int?)]) {
+    var found: [Route] = []
+    var places: [(route: Int, match: Int?)] = []
+    for (index, route) in routes.enumerated() {
+      for match in route.matches.isEmpty ? [nil] : route.matches.indices.map(Int?.some) {
+        work += 1
+        guard let rest = (match.map { route.matches[$0] } ?? RouteMatch()).assuming(condition) else { continue }
+        found.append(Route(name: "", origin: nil, matches: [rest], action: route.action))
+        places.append((index, match))
+      }
+    }
+    return (HostRoutes(found), places)
+  }
+
+  // MARK: Guards
+
+  private static func checks(of route: Route) -> [PageGuard.Check] {
+    var checks = (route.authorizers + route.destinations.flatMap(\.authorizers)).map {
+      PageGuard.Check.authorizer($0.authorizer)
+    }
+    for name in route.requestHeaders.remove + route.destinations.flatMap(\.requestHeaders.remove) {
+      checks.append(.removal(header: String(decoding: name, as: UTF8.self)))
+    }
+    if let status = route.refusalStatus { checks.append(.refusal(status: status)) }
+    return checks
+  }
+
+  private var ofListener: [PageGuard] {
+    var checks = listener.settings.filter { $0 != .runsBuiltinFilters }.map(PageGuard.Check.listener)
+    if let tls = listener.role.terminated, tls.clientCertificate == .required {
+      var clients = ServerTLS(sources: [], clientCertificate: .required)
+      clients.acceptsUnverified = tls.acceptsUnverified
+      clients.subjectAltNames = tls.subjectAltNames
+      clients.publicKeyHashes = tls.publicKeyHashes
+      clients.certificateHashes = tls.certificateHashes
+      checks.append(.clientCertificate(clients))
+    }
+    return checks.map { PageGuard($0, of: gateway) }
+  }
+
+  private func filters(on names: RouteNames, passing gateways: [String]) -> [PageGuard] {
+    var place = PatchedRoute.Place(PatchSite(listener), names)
+    place.gateways = gateways
+    let plugins = workload.filters.filter { !$0.isOfPatch && $0.applies(at: place) }
+    let patched = PatchedRoute(workload.patches ?? WorkloadPatches(), at: place, plugins: plugins)
+    return patched.filters.filter { $0.isEnabled && !$0.effects.isEmpty }.flatMap { filter in
+      ([(filter.id, filter.effects)] + filter.overrides.map { ($0.patch, $0.effects) }).map { patch, effects in
+        PageGuard(.filter(name: filter.name, effects), of: String(patch.prefix { $0 != "[" }))
+      }
+    }
+  }
+
+  private func policies(of owner: Int?) -> [PageGuard] {
+    if let known = policiesByOwner[owner] { return known }
+    let access =
+      listener.accessByGateway.isEmpty ? listener.access : owner.map { listener.accessByGateway[$0] } ?? listener.access
+    func here(_ rules: AuthorizationRules?) -> [AuthorizationRule] {
+      work += rules?.rules.count ?? 0
+      return rules?.rules.compactMap { $0.given(outcome) } ?? []
+    }
+    func name(_ origin: AuthorizationRule.Origin?, _ kind: String = "AuthorizationPolicy") -> String {
+      origin.map { "\(kind) \($0.namespace)/\($0.policy)" } ?? "an ALLOW policy"
+    }
+    var found = here(access.requests.deny).map { PageGuard(.denial($0), of: name($0.origin)) }
+    for list in [access.requests.allow].compactMap(\.self) + access.requests.allowAtServices {
+      let rules = here(list)
+      if rules.contains(where: \.matchesEverything) { continue }
+      found.append(PageGuard(.allowance(rules), of: name(rules.first?.origin ?? list.origins.first)))
+    }
+    for external in access.requests.external {
+      found += here(external.rules).map { PageGuard(.provider(external.provider, $0), of: name($0.origin)) }
+    }
+    for rule in access.tokens {
+      found.append(PageGuard(.token(issuer: rule.issuer), of: name(rule.origin, "RequestAuthentication")))
+    }
+    policiesByOwner[owner] = found
+    return found
+  }
+
+  /// Nil for a test that depends on the request or its client.
+  private func outcome(of test: AttributeTest) -> Bool? {
+    if test.attribute == .destinationPort { return test.holds { $0 == .port(listener.port) } }
+    guard !host.hasPrefix("*"), test.attribute == .host || test.attribute == .serverName && listener.role.isTLS else {
+      return nil
+    }
+    let name = Array((test.attribute == .host ? authority : host).utf8)
+    return test.holds { $0.matches(name.span) }
+  }
+}

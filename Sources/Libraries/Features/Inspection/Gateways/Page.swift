@@ -1,0 +1,34 @@
+import SnapshotModel
+
+/// What a gateway does with one request.
+struct Page {
+  /// As `Kind namespace/name`.
+  let route: String
+  let gateways: [String]
+  /// Of its virtual host.
+  var domain: String = ""
+  var guards: [PageGuard] = []
+  /// False where the gateway only refuses or redirects.
+  var isServed: Bool = false
+  var services: [String] = []
+  /// The destinations, each with the path that it gets.
+  var targets: [String] = []
+
+  var audience: String {
+    var owners: Set<String> = []
+    let conditions = guards.filter { !$0.conditions.isEmpty && owners.insert($0.owner).inserted }.flatMap(\.conditions)
+    return conditions.isEmpty ? "everyone" : "everyone \(conditions.joined(separator: " and "))"
+  }
+
+  /// The guards of an earlier page that this one lacks.
+  func losses(since old: Page) -> [GatewayComparison.Loss] {
+    guard isServed, guards != old.guards else { return [] }
+    let same = Set(guards)
+    var told: Set<GatewayComparison.Loss> = []
+    return old.guards.filter { lost in
+      // A wildcard's refusal or redirect is for the names that nobody has published.
+      if !old.isServed, old.domain != domain, lost.owner == old.route { return false }
+      return !same.contains(lost) && !guards.contains(where: lost.isKept)
+    }.map(\.loss).filter { told.insert($0).inserted }
+  }
+}

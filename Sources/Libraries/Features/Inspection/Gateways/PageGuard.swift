@@ -1,0 +1,106 @@
+import SnapshotModel
+import Traffic
+
+/// One thing that a request has to pass on its way through a gateway.
+struct PageGuard: Hashable {
+  enum Check: Hashable {
+    case https
+    /// With only the settings that concern clients.
+    case clientCertificate(ServerTLS)
+    case login(Login)
+    case denial(AuthorizationRule)
+    case allowance([AuthorizationRule])
+    case provider(String, AuthorizationRule)
+    case token(issuer: String?)
+    case authorizer(ExternalAuthorizer)
+    case filter(name: String, PatchEffects)
+    case refusal(status: UInt16)
+    case removal(header: String)
+    case responses
+    case listener(ListenerSetting)
+  }
+
+  /// More would hide the rest of the sentence.
+  private static let valuesShownMax: Int = 5
+
+  let check: Check
+  /// As `Kind namespace/name`.
+  let owner: String
+
+  init(_ check: Check, of owner: String) {
+    self.check = check
+    self.owner = owner
+  }
+
+  /// Whether the other one lets nobody pass whom this one refuses.
+  func isKept(by other: PageGuard) -> Bool {
+    switch (check, other.check) {
+    case (.login(let old), .login(let new)): new.admitsNoMore(than: old)
+    case (.denial(let old), .denial(let new)): old.isWithin(new)
+    case (.allowance(let old), .allowance(let new)): Set(new).subtracting(old).allSatisfy { old.contains(where: $0.isWithin) }
+    case (.provider(let name, let old), .provider(let same, let new)): name == same && old.isWithin(new)
+    // What an edited script or limit lets pass cannot be told.
+    case (.filter(let old, _), .filter(let new, _)) where owner == other.owner: old == new
+    case (.responses, .responses): owner == other.owner
+    default: check == other.check
+    }
+  }
+
+  var loss: GatewayComparison.Loss {
+    let (kind, name): (GatewayComparison.Loss.Kind, String) =
+      switch check {
+      case .https: (.accessControl, "the redirect to HTTPS")
+      case .clientCertificate: (.accessControl, "the check of client certificates")
+      case .login: (.accessControl, "the login")
+      case .denial, .allowance: (.accessControl, "the rules")
+      case .provider, .authorizer: (.accessControl, "the authorizer")
+      case .token: (.accessControl, "the check of tokens")
+      case .filter(_, let effects): (effects.mayRefuse ? .accessControl : .setting, "the filter")
+      case .refusal(let status): (status == 401 || status == 403 ? .accessControl : .setting, "the answer \(status)")
+      case .removal(let header): (.removal(header: header), "the rule against the header \(header)")
+      case .responses: (.setting, "the compression or error pages")
+      case .listener: (.setting, "a patch for the listener")
+      }
+    return GatewayComparison.Loss(kind, owner: owner, name: name)
+  }
+
+  /// Whom it admits, in words that follow "everyone"; empty where it admits all.
+  var conditions: [String] {
+    switch check {
+    case .clientCertificate: return ["with a client certificate"]
+    case .login(let login):
+      let passwords = login.passwords.map { "with the password of \(Self.list($0.hashes.keys.sorted()))" }
+      return [login.oidc.map { "with an account at \($0.issuer)" }, passwords, login.apiKeys.map { _ in "with an API key" }]
+        .compactMap(\.self)
+    case .denial(let rule):
+      let exempt = (rule.sources.joined() + rule.conditions).filter(\.any.isEmpty).flatMap(\.none).map { "\($0)" }
+      return ["whom \(owner) admits" + (exempt.isEmpty ? "" : " (\(Self.list(exempt)))")]
+    case .allowance, .provider, .token, .authorizer: return ["whom \(owner) admits"]
+    case .filter(_, let effects): return effects.mayGuard ? ["whom \(owner) admits"] : []
+    case .https, .refusal, .removal, .responses, .listener: return []
+    }
+  }
+
+  private static func list(_ values: [String]) -> String {
+    let more = values.count - valuesShownMax
+    return values.prefix(valuesShownMax).joined(separator: " or ") + (more > 0 ? " or one of \(more) more" : "")
+  }
+}
+
+extension PatchEffects {
+  fileprivate var mayRefuse: Bool { mayGuard || self[LocalRateLimit.self] != nil || self[RateLimitPolicy.self] != nil }
+}
+
+extension Login {
+  fileprivate func admitsNoMore(than old: Login) -> Bool {
+    let isSame = policy == old.policy
+    if problem != nil || old.problem != nil { return isSame }
+    // Within one policy, a user with a new password is the same user.
+    func isWithin<Value: Equatable>(_ new: [String: Value]?, _ known: [String: Value]?) -> Bool {
+      guard let known else { return true }
+      return new?.allSatisfy { name, value in isSame ? known[name] != nil : known[name] == value } ?? false
+    }
+    return (old.oidc.map { $0.issuer == oidc?.issuer && $0.clientID == oidc?.clientID } ?? true)
+      && isWithin(passwords?.hashes, old.passwords?.hashes) && isWithin(apiKeys?.keys, old.apiKeys?.keys)
+  }
+}

@@ -1,0 +1,102 @@
+import Primitives
+import SnapshotModel
+
+/// Stands for all the requests that the routes of a host treat alike.
+struct Probe: Hashable {
+  /// Marks the rest of a path. No rule spells it.
+  private static let rest: [UInt8] = [ASCII.asterisk]
+
+  let path: [UInt8]
+  /// What the requests meet besides: a method, headers, a query or a regular expression.
+  let condition: RouteMatch
+
+  /// A probe at and below the path of each rule, with each condition that can hold there; nil for more than `limit`.
+  static func all(for routes: [Route], limit: Int) -> [Probe]? {
+    let matches = Set(routes.flatMap(\.matches) + [RouteMatch()])
+    let ordered = Set(matches.flatMap(paths)).sorted { $0.lexicographicallyPrecedes($1) }
+    var probes = ordered.map { Probe(path: $0, condition: RouteMatch()) }
+    for match in matches where match.condition != RouteMatch() {
+      let start = match.literalStart
+      let below = ordered[ordered.partitionPoint { $0.lexicographicallyPrecedes(start) }...].prefix { $0.starts(with: start) }
+      probes += below.map { Probe(path: $0, condition: match.condition) }
+      if probes.count > limit { return nil }
+    }
+    let mounts = Set(routes.flatMap(mounts))
+    guard mounts.count * probes.count <= limit else { return nil }
+    // Behind a rewrite, each page of the application has a second path.
+    let mounted = mounts.flatMap { mount in
+      probes.filter { $0.path.starts(with: mount.inner) }.map {
+        Probe(path: mount.outer + $0.path.dropFirst(mount.inner.count), condition: $0.condition)
+      }
+    }
+    return probes + mounted
+  }
+
+  /// For people, who know that a path stands for those below it.
+  var shownPath: [UInt8] {
+    let bare = path.last == ASCII.asterisk ? path.dropLast() : path[...]
+    return Array(bare.count > 1 && bare.last == ASCII.slash ? bare.dropLast() : bare)
+  }
+
+  private static func paths(of match: RouteMatch) -> [[UInt8]] {
+    let start = match.literalStart
+    if case .exact = match.path { return [start] }
+    return [start, start + rest] + (start.last == ASCII.slash ? [] : [start + [ASCII.slash] + rest])
+  }
+
+  private struct Mount: Hashable {
+    let outer: [UInt8]
+    let inner: [UInt8]
+  }
+
+  private static func mounts(of route: Route) -> [Mount] {
+    guard case .replace(let replacement)? = route.rewrite?.uri else { return [] }
+    func bare(_ path: [UInt8]) -> [UInt8] { path.last == ASCII.slash ? path.dropLast() : path }
+    return route.matches.map { Mount(outer: bare($0.literalStart), inner: bare(replacement)) }
+  }
+}
+
+extension RouteMatch {
+  /// What a probe's path cannot show.
+  fileprivate var condition: RouteMatch {
+    var rest = self
+    rest.name = nil
+    rest.ignorePathCase = false
+    if case .regex = path {} else { rest.path = nil }
+    return rest
+  }
+
+  /// The beginning of every path that it matches.
+  fileprivate var literalStart: [UInt8] {
+    let start: [UInt8] =
+      switch path {
+      case .exact(let text), .prefix(let text), .segmentPrefix(let text): text
+      case .regex(let pattern): Self.literalStart(of: pattern.source)
+      case nil: []
+      }
+    return start.first == ASCII.slash ? start : [ASCII.slash]
+  }
+
+  private static func literalStart(of expression: String) -> [UInt8] {
+    var depth = 0
+    for character in expression {
+      depth += character == "(" ? 1 : character == ")" ? -1 : 0
+      if character == "|", depth <= 0 { return [] }
+    }
+    let text = expression.drop { $0 == "^" }
+    let literal = text.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "/-_~".contains($0)) }
+    let isLastOptional = text.dropFirst(literal.count).first.map { "?*{".contains($0) } ?? false
+    return Array(literal.dropLast(isLastOptional ? 1 : 0).utf8)
+  }
+
+  /// What it asks of the path of a request that meets `condition` and nothing else; nil where such a request cannot match.
+  func assuming(_ condition: RouteMatch) -> RouteMatch? {
+    guard method ?? condition.method == condition.method, scheme ?? condition.scheme == condition.scheme,
+      authority ?? condition.authority == condition.authority, headers.allSatisfy(condition.headers.contains),
+      withoutHeaders.allSatisfy(condition.withoutHeaders.contains),
+      queryParameters.allSatisfy(condition.queryParameters.contains)
+    else { return nil }
+    return RouteMatch(
+      path: path != nil && path == condition.path ? .prefix(literalStart) : path, ignorePathCase: ignorePathCase)
+  }
+}

@@ -1,0 +1,58 @@
+import Primitives
+import SnapshotModel
+import Traffic
+
+// Compares authorization rules by the calls that they match. Where it cannot tell, it says that one is not within the other.
+
+extension AuthorizationRule {
+  /// The rule without the tests whose outcome is known; nil where it cannot match then.
+  func given(_ outcome: (AttributeTest) -> Bool?) -> AuthorizationRule? {
+    func remaining(_ tests: [AttributeTest]) -> [AttributeTest]? {
+      tests.contains { outcome($0) == false } ? nil : tests.filter { outcome($0) == nil }
+    }
+    let possible = operations.compactMap(remaining)
+    guard let conditions = remaining(conditions), possible.isEmpty == operations.isEmpty else { return nil }
+    return AuthorizationRule(
+      sources: sources, operations: possible.contains([]) ? [] : possible, conditions: conditions, origin: origin)
+  }
+
+  var matchesEverything: Bool { sources.isEmpty && operations.isEmpty && conditions.isEmpty }
+
+  /// Whether the other rule matches every call that this one matches.
+  func isWithin(_ other: AuthorizationRule) -> Bool {
+    func implies(_ tests: [AttributeTest], _ others: [AttributeTest]) -> Bool {
+      others.allSatisfy { wider in tests.contains { $0.isWithin(wider) } }
+    }
+    func implies(anyOf own: [[AttributeTest]], _ others: [[AttributeTest]]) -> Bool {
+      others.isEmpty
+        || !own.isEmpty && Set(own).subtracting(others).allSatisfy { tests in others.contains { implies(tests, $0) } }
+    }
+    return implies(conditions, other.conditions) && implies(anyOf: sources, other.sources)
+      && implies(anyOf: operations, other.operations)
+  }
+}
+
+extension AttributeTest {
+  func holds(where matches: (ValueMatch) -> Bool) -> Bool {
+    (any.isEmpty || any.contains(where: matches)) && !none.contains(where: matches)
+  }
+
+  fileprivate func isWithin(_ other: AttributeTest) -> Bool {
+    func includes(_ wider: [ValueMatch], _ values: [ValueMatch]) -> Bool {
+      Set(values).subtracting(wider).allSatisfy { value in wider.contains(where: value.isWithin) }
+    }
+    return attribute == other.attribute && (other.any.isEmpty || !any.isEmpty && includes(other.any, any))
+      && includes(none, other.none)
+  }
+}
+
+extension ValueMatch {
+  fileprivate func isWithin(_ other: ValueMatch) -> Bool {
+    switch (self, other) {
+    case (_, .present): true
+    case (.block(let own), .block(let wider)): wider.bits <= own.bits && wider.contains(own.address)
+    case (.exact(let text), _), (.prefix(let text), .prefix), (.suffix(let text), .suffix): other.matches(text.span)
+    default: false
+    }
+  }
+}

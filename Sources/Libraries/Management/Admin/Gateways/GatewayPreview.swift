@@ -1,0 +1,59 @@
+import Cluster
+import Consensus
+import Inspection
+import MeshActors
+import MeshCompiler
+import MeshObjects
+import SnapshotModel
+
+public struct GatewayPreviewRequest: Codable, Sendable {
+  let sources: [ConfigSource]
+  let deleted: [ObjectKey]
+  let hosts: [String]
+
+  public init(writing sources: [ConfigSource], deleting deleted: [ObjectKey], hosts: [String]) {
+    self.sources = sources
+    self.deleted = deleted
+    self.hosts = hosts
+  }
+}
+
+public struct GatewayPreviewAnswer: Codable, Sendable {
+  public let comparison: GatewayComparison
+  public let teams: [String]
+  /// The nodes that would not serve a new Gateway, because their version gives its port to Istio's. This goes in 0.5.0.
+  public var olderNodes: [String] = []
+}
+
+/// Says who would reach some hosts after a change, without making it.
+struct GatewayPreview {
+  let node: NodeServices
+
+  func answer(_ request: GatewayPreviewRequest) async throws -> GatewayPreviewAnswer {
+    let view = node.cluster.view
+    let changeSet = ChangeSet(request.sources)
+    if changeSet.hasErrors {
+      throw AdminFailure(
+        code: .invalid, message: "refused; nothing was changed", findings: changeSet.findings.map(FindingInfo.init))
+    }
+    let applications = Set(changeSet.objects.map(\.key.namespace)).flatMap(view.workloadRecords).filter { !$0.isGateway }
+    guard let run = node.snapshots.gatewayDryRun(in: view, applications: applications) else {
+      throw AdminFailure.invalid(
+        "this node cannot compile the whole configuration now; see mesh-node status, or use another node")
+    }
+    var decoded = await node.snapshots.decoded
+    let objects = decoded.objects(of: view.control, secrets: node.cluster.secrets)
+    let versions = run.versions(of: objects, writing: changeSet.objects, deleting: request.deleted)
+    var answer = GatewayPreviewAnswer(
+      comparison: ReachComparer(versions, hosts: request.hosts).resultAmongAllHosts,
+      teams: view.control.rights.teamNames.sorted())
+    let created = Set(changeSet.objects.map(\.key)).subtracting(objects.map(\.key))
+    let listeners = versions.flatMap(\.after.gateways)
+    let ports = Set(listeners.filter { !created.isDisjoint(with: $0.keys) }.map(\.port))
+    if listeners.contains(where: { $0.hasIstioGateways && ports.contains($0.port) }) {
+      let results = await GatewayProbe(node: node).everywhere(GatewayProbeRequest(gateway: "", url: nil)).results
+      answer.olderNodes = results.filter { $0.sharesPorts == nil }.map(\.node)
+    }
+    return answer
+  }
+}

@@ -1,0 +1,74 @@
+"""Hosts that the last release has exposed, in both of its forms, after the upgrade and after their next `expose`."""
+
+import concurrent.futures
+import os
+import threading
+
+import pytest
+from expose_lab import HOSTS, INSIDE, OUTSIDE, ExposeLab
+from guard_lab import gateway
+
+A, B = HOSTS
+C = "c.apps.test"
+
+
+@pytest.mark.parametrize("is_istio", [False, True], ids=["gateway-api", "istio"])
+def test_hosts_serve_and_refuse_the_same(last_release, mesh_node, tmp_path, is_istio):
+    link = tmp_path / "mesh-node"
+    link.symlink_to(last_release)
+    with ExposeLab(str(link)) as lab:
+        lab.program = str(link)
+        lab.open()
+        if is_istio:
+            lab.apply(gateway("default/door", "other.test"))
+        again = [f"site {A} --redirect-from www.apps.test", f"{lab.address}:9003 {B}", f"{lab.address}:9001 {C} -n istio-system"]
+        for line in (f"{again[0]} --passwords boss --hsts --compress --max-body 1kB --rate-limit 9999/s", f"blog {A} --path /files --strip-path",
+                     f"{again[1]} --allow-from {INSIDE}", f"{again[2]} --allow-from {INSIDE}"):
+            code, said = lab.expose(line)
+            assert code == 0, said
+
+        def state():
+            page = lab.ask(A, A, headers={"accept-encoding": "gzip"})
+            return {**lab.survey([A, B, C, "www.apps.test"]), "hsts": dict(page.headers)["strict-transport-security"],
+                    "long body": lab.ask(A, A, headers={"content-length": "1001"}).status, "password": lab.ask(A, A).received("authorization"),
+                    "listed": [(each["host"], each["routes"], each["options"]) for each in lab.json("expose", "--list")]}
+
+        def forms():
+            return {each["isIstio"] for each in lab.json("expose", "--list")}
+
+        def workload_reaches_target():
+            url = f"http://to-{lab.address.replace('.', '-')}-9003.default.expose.internal:9003/"
+            return lab.json("explain", "--from", "site", url, check=False)["explanation"]["verdict"]["kind"] == "forward"
+
+        expected = state()
+        assert forms() == {is_istio} and workload_reaches_target()
+        # In Istio's form, the last release served a --path without TLS.
+        expected[None, A, "/files/x", INSIDE, "boss"] = 308, None, None
+        os.remove(link)
+        link.symlink_to(mesh_node)
+        lab.command("reload", node="n2")
+        if is_istio:
+            refused = lab.attempt("expose", "site", A, "--no-wait", node="n2")
+            assert refused.returncode == 1 and "the version on n1" in refused.stderr, refused.stderr
+        lab.command("reload")
+        lab.await_applications()
+        assert state() == expected and not workload_reaches_target()
+
+        def visit():
+            seen = set()
+            while not has_moved.is_set():
+                seen.add((lab.ask(A, A).status, lab.ask(A, A, user="lee").status, *(lab.ask(host, host, source=OUTSIDE).status for host in (B, C))))
+            return seen
+
+        has_moved = threading.Event()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            visits = pool.submit(visit)
+            try:
+                outcomes = [lab.expose(line) for line in again]
+            finally:
+                has_moved.set()
+        assert all(code == 0 and "this opens" not in said for code, said in outcomes), outcomes
+        assert visits.result() == {(200, 401, 403, 403)}
+        assert forms() == {False} and state() == expected
+        assert lab.expose(f"--remove {A} {B}")[0] == lab.expose(f"--remove {C} -n istio-system")[0] == 0
+        assert "apps-test" not in lab.command("get", "gtw,gateway,vs,certificate,referencegrant,authorizationpolicy,envoyfilter", "-A")
