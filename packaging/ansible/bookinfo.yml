@@ -1,5 +1,6 @@
 - name: Set up the mesh
   ansible.builtin.import_playbook: mesh.yml
+  vars: {mesh_node_report_unreached: false}
 
 - name: Run Bookinfo on each host
   hosts: mesh_node_serving
@@ -43,3 +44,10 @@
       retries: 60
       delay: 2
       when: mesh_node_gateway | default(false) | bool and not ansible_check_mode
+
+- name: Report the hosts that were left out
+  hosts: mesh
+  gather_facts: false
+  tasks:
+    - name: Report them
+      ansible.builtin.include_role: {name: mesh_node, tasks_from: unreached}

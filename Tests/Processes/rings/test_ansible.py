@@ -36,6 +36,8 @@ def lab(mesh_node, debian_image, own_host):
         for host in hosts:
             host.write("/etc/sudoers.d/deploy", "deploy ALL=(ALL) NOPASSWD: ALL\n")
             host.run("useradd -m -p '*' deploy; rm -f /run/nologin; install -D -m 644 /dev/stdin /home/deploy/.ssh/authorized_keys", input=key)
+            # As under Vagrant, the default route has the same address on every host.
+            host.run("ip link add nat up type bridge; ip address add 10.0.2.15/24 dev nat; ip route replace default via 10.0.2.2")
         hosts[1].write("/etc/systemd/system/files.service", "[Service]\nUser=nobody\nExecStart=python3 -m http.server 8000\n")
         hosts[1].run("systemctl start files")
         hosts[2].run("firewall-cmd --zone=internal --change-interface=eth0; firewall-cmd --zone=internal --add-port=8080/tcp")
@@ -90,11 +92,22 @@ def test_a_second_run_changes_nothing(lab):
     assert play(lab, 3, "--limit n2", "mesh")[1] == ["n2"]
 
 
+def test_an_inventory_that_contradicts_the_node_fails_the_run(lab):
+    other = json.dumps({"mesh_node_name": "n1", "mesh_node_address": "192.0.2.99", "mesh_node_gateway": False})
+    said, changed = play(lab, 3, f"--limit n2 -e '{other}'", "mesh", succeeds=False)
+    assert not changed and all(words in said for words in ("Its name is n2", "the inventory gives 192.0.2.99", "Its gateway is true")), said
+
+
+def test_a_refused_login_fails_the_run(lab):
+    said, _ = play(lab, 2, "-e ansible_user=stranger", "mesh", succeeds=False)
+    assert re.search("n1 was left out: .*Permission denied.* n2 was left out", said), said
+
+
 def test_a_fourth_host_is_added_while_the_first_is_off(lab):
     lab.hosts[0].cut_power()
     eventually(lambda: alive(lab.hosts[1]) == ["n2", "n3"] and lab.hosts[1].ask("status")["consensus"].get("leader") in ("n2", "n3"), "n1 is dead", 120)
-    said, changed = play(lab, 4)
-    assert changed == ["n4"] and "n1 does not answer" in said
+    said, changed = play(lab, 4, succeeds=False)
+    assert changed == ["n4"] and "n1 was left out" in said
     assert alive(lab.hosts[3]) == ["n2", "n3", "n4"]
     eventually(lambda: not lab.hosts[3].page_fault(REVIEWS), "n4 serves the page", 120)
 
@@ -105,7 +118,7 @@ def test_an_upgrade_fails_no_page_and_a_downgrade_is_refused(lab):
     before = [show(host, "MainPID") for host in hosts]
     lab.hosts[4].run("ln -sfn 2 /src/.build/package")
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        run = pool.submit(play, lab, 4, "", "mesh")
+        run = pool.submit(play, lab, 4, "--limit n2,n3,n4", "mesh")
         while not concurrent.futures.wait([run], 0.1).done:
             faults.append(hosts[len(faults) % 3].page_fault(REVIEWS))
     assert run.result()[1] == ["n2", "n3", "n4"] and set(faults) == {None}
@@ -131,7 +144,7 @@ def test_a_worker_node_joins_and_a_closed_port_fails_the_run(lab):
 def test_no_second_cluster_is_founded(lab):
     newcomer = lab.hosts[3]
     newcomer.run("apt-get purge -y mesh-node")
-    assert "No host has answered" in play(lab, 4, "--limit n1", "mesh", succeeds=False)[0]
+    assert "n1 was left out" in play(lab, 4, "--limit n1", "mesh", succeeds=False)[0]
     for host in lab.hosts[1:3]:
         host.run("systemctl stop mesh-bookinfo mesh-node")
     assert "n2, n3 belong to a cluster" in play(lab, 4, "--limit n4", "mesh", succeeds=False)[0]

@@ -7,15 +7,20 @@ mesh_node_packages: "{{ role_path }}/../../../../.build/package"
 mesh_node_format: "{{ 'deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm' }}"
 mesh_node_allow_downgrade: false
 
-# These count only when a host bootstraps or joins. Later, edit /etc/mesh/cluster.json.
+# A host bootstraps or joins with these. A later run fails if its node contradicts them.
 mesh_node_name: "{{ ansible_facts.hostname | lower }}"
-mesh_node_address: "{{ ansible_facts.default_ipv4.address | default(ansible_facts.all_ipv4_addresses | first) }}"
+mesh_node_address: >-
+  {{ ansible_host if ansible_host in ansible_facts.all_ipv4_addresses + ansible_facts.all_ipv6_addresses
+     else ansible_facts.default_ipv4.address | default(ansible_facts.all_ipv4_addresses | first) }}
 mesh_node_gateway: false
 mesh_node_hardened: true
 # With entries, as for `token create --allow`, the host joins as a worker node.
 mesh_node_worker_for: []
 # Further arguments of both commands, such as [--locality, eu/zone-b].
 mesh_node_options: []
+
+# A playbook with further plays turns this off, and includes the tasks `unreached` at its end.
+mesh_node_report_unreached: true
 
 # Lets a cluster begin although several hosts of the group do not answer.
 mesh_node_force_bootstrap: false

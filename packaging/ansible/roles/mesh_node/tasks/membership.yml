@@ -40,10 +40,6 @@
 
 - name: Become a member
   when: not ansible_check_mode
-  vars:
-    mesh_node_arguments: >-
-      {{ ['--node', mesh_node_name, '--address', mesh_node_address, '--timeout', mesh_node_timeout ~ 's']
-         + (['--gateway'] if mesh_node_gateway | bool else []) + mesh_node_options }}
   block:
     - name: Bootstrap the cluster
       ansible.builtin.command:

@@ -35,6 +35,13 @@
       ansible.builtin.set_fact:
         mesh_node_own: "{{ mesh_node_status.stdout | from_json }}"
 
+    - name: Refuse a control node that is meant to be a worker node
+      ansible.builtin.fail:
+        msg: >-
+          {{ inventory_hostname }} has joined as a control node, so mesh_node_worker_for has no effect. Remove the variable, or
+          remove the node from the cluster and join the host anew.
+      when: mesh_node_worker_for | length > 0 and mesh_node_own.allow is not defined
+
     - name: Check that this is the cluster of the hosts before
       vars:
         earlier: >-

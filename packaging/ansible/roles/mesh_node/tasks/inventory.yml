@@ -1,0 +1,24 @@
+- name: Read the cluster file
+  ansible.builtin.slurp:
+    src: /etc/mesh/cluster.json
+  register: mesh_node_text
+
+- name: Refuse a node that differs from the inventory
+  vars:
+    file: "{{ (mesh_node_text.content | b64decode).expandtabs() | from_yaml }}"
+    options: "{{ dict(mesh_node_arguments | join(' ') | regex_findall('--(node|address|listen|second-address|locality)[ =]([^ ]+)')) }}"
+    # After a join, the other entries are the node's first contacts.
+    own: "{{ (([] if file.joined | default(false) else file.nodes | selectattr('name', 'equalto', options.node) | list) + file.nodes) | first }}"
+    keys: {node: name, second-address: secondAddress}
+    differences: >-
+      {% for option, wanted in options.items() if own.get(keys.get(option, option)) != wanted %}
+      Its {{ keys.get(option, option) }} is {{ own.get(keys.get(option, option), 'unset') }}, and the inventory gives {{ wanted }}.
+      {% endfor %}
+      {% if own.gateway | default(false) != ('--gateway' in mesh_node_arguments) %}
+      Its gateway is {{ own.gateway | default(false) | lower }}, and mesh_node_gateway is not.
+      {% endif %}
+  ansible.builtin.fail:
+    msg: >-
+      The node in /etc/mesh/cluster.json of {{ inventory_hostname }} differs from the inventory. {{ differences.split() | join(' ') }}
+      Correct the host's mesh_node variables, or edit that file and restart the node.
+  when: differences | trim | length > 0
