@@ -9,6 +9,9 @@ rings = scripts/test/rings $(PROGRAM) $(1) $(if $(CASE),-k "$(CASE)") $(OPTIONS)
 rings: $(BUILT) ## tests with real processes: RING=name, CASE=words, PROGRAM=path, OPTIONS="for pytest"
 	$(call rings,$(RING))
 
+commands-page: $(if $(BUILT),programs) ## write docs/reference/commands.md from the help: PROGRAM=path
+	scripts/package/manual $(if $(BUILT),$(UNOPTIMISED)/mesh-node,$(PROGRAM)) markdown >docs/reference/commands.md
+
 tour: build ## run the scripted check of routing, faults and failover
 	scripts/test/tour $(RELEASE)/mesh-node
 

@@ -8,40 +8,26 @@ import Primitives
 /// The command line: finds the command, parses its options, runs it, and turns errors into words and exit codes.
 @main
 struct MeshNode {
-  /// In the order of the help.
-  static let commands: [Command] = [
-    .demo, .bootstrap, .join, .initialize, .start, .stop, .reload, .check,
-    .run, .exec, .adopt, .attach, .detach, .containerRuntime, .withdraw, .floatingAddress, .grantUser,
-    .dashboard, .members, .roles, .sites, .status, .services, .workloads, .top, .edges, .tap, .explain, .describe, .config,
-    .apply, .get, .edit, .delete, .analyze, .export, .history, .rollback, .trial, .kubeconfig,
-    .rollout, .gateway, .expose, .site,
-    .allow, .policy, .secret, .certificates, .keepCertificate, .authority, .harden, .rotateGossipKey, .rotateJoinSecret,
-    .token, .grant, .drain, .undrain, .maintenance, .cleanFirewall, .leave, .forget, .backup, .restore, .recoverQuorum,
-    .diagnose, .version, .completion,
-  ]
-
   static func main() {
     ProcessSettings.ignoreBrokenPipe()
     DispatchLog.silence()
-    var words = Array(ProgramArguments.all.dropFirst())
+    let words = Array(ProgramArguments.all.dropFirst())
     if words.first == Shell.requestWord {
-      for line in Shell.reply(to: Array(words.dropFirst()), commands: commands) { Terminal.line(line) }
+      for line in Shell.reply(to: Array(words.dropFirst()), commands: CommandTree.commands) { Terminal.line(line) }
       ExitStatus.done.endProcess()
     }
-    // Options may stand before the command, as in `mesh-node -n shop get services`.
-    let leading = takeLeadingOptions(&words)
-    if words.first == "--version" { words[0] = Command.version.name }
-    if words.first == "help" { words = words.dropFirst().prefix { !$0.hasPrefix("-") && $0 != "help" } + ["--help"] }
-    guard let word = words.first, word != "--help", word != "-h" else {
-      Terminal.line(Help.overview(commands))
-      ExitStatus.done.endProcess()
+    let invocation = Invocation(words)
+    switch invocation.target {
+    case .overview: Terminal.line(invocation.wantsFullHelp ? Overview.full : Overview.short)
+    case .parent(let parent): Terminal.line(Overview.page(of: parent))
+    case .command(let command, let rest): launch(command, rest, wantsFullHelp: invocation.wantsFullHelp)
+    case .unknown(let word, let parent): finish(usage: Hints.refusal(ofCommand: word, under: parent), command: parent?.name)
     }
-    guard let command = commands.named(word) else {
-      let advice = Hints.answer(toCommand: word, among: commands).map { "; \($0)" } ?? ""
-      finish(usage: "there is no command '\(Terminal.clean(word))'\(advice)", command: nil)
-    }
+    ExitStatus.done.endProcess()
+  }
+
+  private static func launch(_ command: Command, _ rest: [String], wantsFullHelp: Bool) -> Never {
     let name = command.name
-    let rest = leading + Array(words.dropFirst())
     do {
       // Before any other thread exists, so that all of them leave these signals to the descriptor.
       if name == Command.start.name { try Signals.install(adding: [NodeProcess.restartSignal]) }
@@ -51,18 +37,19 @@ struct MeshNode {
         try Signals.install()
       }
     } catch { finish(usage: "\(error)", command: name) }
-    Task { @concurrent in await run(command, rest) }
+    Task { @concurrent in await run(command, rest, wantsFullHelp: wantsFullHelp) }
     // An asynchronous `main` would wait with all signals unblocked (dispatch_main on Linux), and be killed by them.
     while true { Glibc.pause() }
   }
 
-  private static func run(_ command: Command, _ words: [String]) async -> Never {
-    var name = command.name
+  private static func run(_ command: Command, _ words: [String], wantsFullHelp: Bool) async -> Never {
+    var name = command.path
     do {
       let arguments = try Arguments(words, for: command)
       if let subcommand = arguments.subcommand { name += " \(subcommand.name)" }
+      try arguments.refuseOptionsOfOtherSubcommands(of: command)
       if arguments.flag("help") {
-        Terminal.line(Help.command(command, arguments.subcommand))
+        Terminal.line(Help.command(command, arguments.subcommand, isFull: wantsFullHelp))
         ExitStatus.done.endProcess()
       }
       try await command.run(arguments).endProcess()
@@ -78,18 +65,6 @@ struct MeshNode {
       Terminal.errorLine(Terminal.styled("error: ", .red) + "\(error)")
     }
     ExitStatus.failed.endProcess()
-  }
-
-  private static func takeLeadingOptions(_ words: inout [String]) -> [String] {
-    var leading: [String] = []
-    while let word = words.first, word.hasPrefix("-"), !["--help", "-h", "--version"].contains(word) {
-      leading.append(words.removeFirst())
-      let takesValue = (commonOptions + commands.flatMap(\.options)).contains {
-        $0.placeholder != nil && $0.isSpelled(word)
-      }
-      if takesValue, !words.isEmpty { leading.append(words.removeFirst()) }
-    }
-    return leading
   }
 
   private static func finish(usage message: String, command: String?) -> Never {

@@ -1,7 +1,26 @@
+import FoundationEssentials
 import Glibc
 import Nodes
 
 extension ClusterFile {
+  /// What to do if another user has left files of the node that this one cannot use, as after one start with sudo.
+  func adviceOnOwner(of node: Node) -> String? {
+    let data = dataDirectory(of: node)
+    let parent = String(data[..<(data.lastIndex(of: "/") ?? data.endIndex)])
+    let contents = ((try? FileManager.default.subpathsOfDirectory(atPath: data)) ?? []).map { "\(data)/\($0)" }
+    for path in [data] + contents + [joinSecretPath, parent] {
+      var status = stat()
+      guard stat(path, &status) == 0, status.st_uid != geteuid(), access(path, R_OK) != 0 else { continue }
+      if path.hasPrefix(InstalledNode.stateDirectory) {
+        return "This node belongs to the package. Start it with: \(Maintenance.startCommand)"
+      }
+      let owner = (try? HostUser("\(status.st_uid)").name) ?? "another user"
+      return "\(path) belongs to \(owner). Start the node as \(owner), or take its files over: "
+        + "sudo chown -R \(HostUser.current) \(contents.contains(path) ? data : path)"
+    }
+    return nil
+  }
+
   /// Writes files of a stopped node. Root writes those of the package's node as its user, who could not read them otherwise.
   func asOwner<Value>(_ write: () throws -> Value) throws -> Value {
     guard geteuid() == 0, resolved(dataDirectory).hasPrefix("\(InstalledNode.stateDirectory)/"),

@@ -4,12 +4,15 @@ import FoundationEssentials
 import Glibc
 import Nodes
 import Primitives
+import Problems
 
 /// The node that systemd runs on a host with the package.
 struct SystemService {
   private let user: HostUser
   private let timeout: Duration
   private static let journalLines = 8
+  /// A member that lags behind the log may refuse a new token for a moment.
+  private static let refusalGracePeriod: Duration = .seconds(5)
 
   init(_ arguments: Arguments) throws {
     timeout = try arguments.duration("timeout") ?? .seconds(30)
@@ -85,6 +88,14 @@ struct SystemService {
     return nil
   }
 
+  /// nil unless the node runs, is ready and has a leader.
+  static func statusOfHealthyMember(_ file: ClusterFile) -> NodeStatus? {
+    guard let status = try? client(of: file).call(AdminAPI.status) else { return nil }
+    return status.ready && status.consensus.leader != nil && refusal(in: status) == nil ? status : nil
+  }
+
+  private static func refusal(in status: NodeStatus) -> Problem? { status.problems?.first { $0.code == .notAMember } }
+
   private static func client(of file: ClusterFile) -> AdminClient {
     AdminClient(node: file.nodeOfThisHost.name.string, socketPath: file.adminSocketPath(of: file.nodeOfThisHost))
   }
@@ -97,8 +108,15 @@ struct SystemService {
     try Systemctl.run("enable", InstalledNode.unit)
     do { try Systemctl.run("restart", InstalledNode.unit) } catch { throw failure("node \(node.name) did not start") }
     let deadline = ContinuousClock.now + timeout
+    var lastUnrefused = ContinuousClock.now
     while ContinuousClock.now < deadline {
-      if let status = try? client.call(AdminAPI.status), isDone(status) { return status }
+      let status = try? client.call(AdminAPI.status)
+      if let status, isDone(status) { return status }
+      if let refusal = status.flatMap(Self.refusal) {
+        guard lastUnrefused.duration(to: .now) < Self.refusalGracePeriod else { throw CommandFailure(refusal.text) }
+      } else {
+        lastUnrefused = .now
+      }
       try await Task.sleep(for: .milliseconds(200))
     }
     throw failure("node \(node.name) is no member of the cluster after \(Int(timeout.inSeconds)) s")

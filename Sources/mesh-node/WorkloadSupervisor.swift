@@ -192,7 +192,7 @@ extension AdminClient {
       """
       \(HostUser.current) may not use the admin socket of node \(node), \(socketPath)
       run this as the user that started the node:   sudo mesh-node \(command) --user \(HostUser.current) …
-      or grant this user a workload:                sudo mesh-node grant-user \(HostUser.current) --service NAME
+      or grant this user a workload:                sudo mesh-node workload grant-user \(HostUser.current) --service NAME
       a grant needs a running node, and directories above its data directory that the user may enter (chmod o+x)
       """)
   }

@@ -2,7 +2,7 @@
 apiVersion: networking.istio.io/v1
 kind: Gateway
 metadata:
-  name: bookstore-entrance
+  name: bookinfo-gateway
 spec:
   selector:
     istio: ingressgateway
@@ -17,12 +17,12 @@ spec:
 apiVersion: networking.istio.io/v1
 kind: VirtualService
 metadata:
-  name: bookstore-front
+  name: bookinfo
 spec:
   hosts:
     - "*"
   gateways:
-    - bookstore-entrance
+    - bookinfo-gateway
   http:
     - name: page-and-api
       match:

@@ -16,6 +16,6 @@ public struct CutOffApplications {
     return
       "\(names.prefix(Self.namedMax).joined(separator: ", "))\(more) \(names.count == 1 ? "keeps" : "keep") running without the node, "
       + "and open connections end; to a database cluster that is a network partition. "
-      + "To stop the applications first, use: mesh-node maintenance begin"
+      + "To stop the applications first, use: mesh-node node maintenance begin"
   }
 }

@@ -26,7 +26,7 @@ struct LinkAdmission {
     return LinkDenial(
       .formerVoter,
       "\(node) was a voter before the cluster was recovered without it, and may have changes that the cluster lacks; "
-        + "save those there with mesh-node backup --local FILE, stop it, "
+        + "save those there with mesh-node cluster backup --local FILE, stop it, "
         + (listed.contains(node) && !control.rights.isHardened
           ? "move its data directory away, and start it again"
           : "move its data directory and cluster.json away, and join it with a new token: mesh-node token create"))
@@ -81,7 +81,7 @@ struct LinkAdmission {
     guard !known.isEmpty, !Self.isAnyKnown(own, known.map(\.certificate)) else { return nil }
     return """
       the cluster knows \(node) with another certificate authority; give it back the pki folder of its data directory, \
-      start it under a new name, or, when the other is gone for good: mesh-node forget \(node)
+      start it under a new name, or, when the other is gone for good: mesh-node node forget \(node)
       """
   }
 

@@ -25,7 +25,7 @@ extension NodeRuntime {
     let above = (operators?.above ?? []).map {
       HeldCertificate(
         name: $0.subject, kind: .ca, certificate: $0,
-        remedy: "no certificate lasts longer; take a renewed authority before: mesh-node ca use FOLDER")
+        remedy: "no certificate lasts longer; take a renewed authority before: mesh-node cert ca use FOLDER")
     }
     let anchors = cluster.view.control.trust.anchors.compactMap { anchor in anchor.parsed.map { ($0, anchor.node) } }
     let owners = Dictionary(anchors + [(parts.authority.certificate, node.name)]) { first, _ in first }
@@ -33,7 +33,7 @@ extension NodeRuntime {
       guard let owner = owners[authority], withOtherNodes || owner == node.name else { return nil }
       return HeldCertificate(
         name: authority.subject, kind: .ca, certificate: authority,
-        remedy: "\(owner) renews it while it runs; start that node, or, if it is gone for good: mesh-node forget \(owner)")
+        remedy: "\(owner) renews it while it runs; start that node, or, if it is gone for good: mesh-node node forget \(owner)")
     }
     return own + (await snapshots.serving?.snapshot.gatewayCertificates ?? []) + above + authorities
   }

@@ -74,8 +74,8 @@ public struct ClusterFile: Sendable {
   public var hasJoined = false
   /// Whether nodes write down who calls their workloads, and for what.
   public var callRecord = true
-  /// "stdout" (default), "off", or a file name.
-  public var accessLog = "stdout"
+  /// "stdout", "off", or a file name.
+  public var accessLog: String = "off"
   /// "stdout", "off", or a file name with `{node}`; nil: a file in the node's data directory.
   public var auditLog: String?
   static let auditLogName = "mesh-audit.log"
@@ -89,7 +89,7 @@ public struct ClusterFile: Sendable {
     let bytes: [UInt8]
     do { bytes = try readFile(path, bytesMax: FileLimits.clusterFileBytesMax) } catch {
       throw ClusterFileError(
-        "\(path): \(error)\nA cluster file names the nodes; see docs/reference/cluster-file.md, or use --config FILE.")
+        "\(path): \(error)\nName a cluster file that you can read with --config FILE.")
     }
     try self.init(parsing: bytes, path: path)
   }

@@ -55,7 +55,8 @@ struct ClusterProblems: NodeComponent {
           + "certificates may be refused: let both follow one time server", scope: .local)
     }
     for member in view.members where view.control.posture(of: member.name) == .draining {
-      let text = "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node undrain \(member.name)"
+      let text =
+        "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node node undrain \(member.name)"
       problems.append(Problem(.draining, text))
     }
     for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
@@ -98,7 +99,7 @@ struct ClusterProblems: NodeComponent {
     if cluster.joinSecrets.joinSecret == nil, cluster.secrets.isShared {
       let text =
         "no member has given this node the join secret, without which the Secrets of a backup cannot be restored; "
-        + "upgrade and start a node that has it, or make a new one: mesh-node rotate-join-secret"
+        + "upgrade and start a node that has it, or make a new one: mesh-node cluster rotate-join-secret"
       problems.append(Problem(.credentialsMissing, text))
     }
     let others = view.nodesWithAnotherSecret(than: view.control.identity?.secret.check ?? cluster.secrets.check).map(\.string)

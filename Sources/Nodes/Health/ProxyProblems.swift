@@ -29,7 +29,7 @@ struct ProxyProblems: NodeComponent {
     guard let serving = await node.snapshots.serving else { return filters + receivers + resources }
     let ports = serving.unopened.filter { $0.address.hasSuffix("/udp") }.map { Problem(.portInUse, $0.words, severity: .error) }
     let libraries = ResponsePolicyReport.missingLibraries(of: ResponsePolicyReport(serving).policies).map {
-      Problem(.hostSetup, $0, remedy: "install it, and run mesh-node reload")
+      Problem(.hostSetup, $0, remedy: "install it, and run mesh-node node reload")
     }
     return filters + receivers + resources + ports + libraries + serving.gatewayProblems
   }

@@ -36,7 +36,7 @@ struct KnownMembers {
     throw StartFailure(
       """
       \(directory) is empty, and a member of cluster \(file.cluster) runs at \(member): this node would begin a second cluster.
-      To bring it back, on that member: mesh-node forget \(node.name), and mesh-node token create; here, move \(file.path) away \
+      To bring it back, on that member: mesh-node node forget \(node.name), and mesh-node token create; here, move \(file.path) away \
       and join with the token. To begin a new cluster instead, delete \(path)
       """)
   }

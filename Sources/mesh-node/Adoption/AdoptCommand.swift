@@ -48,11 +48,11 @@ extension Command {
     if format == .table, !plan.steps.isEmpty {
       Terminal.line("adopted: \(plan.steps.map(\.service).joined(separator: ", "))")
       Terminal.line(
-        "before default deny, give operators an identity: mesh-node allow \(surveyor.namespace)/operator --everywhere --dry-run"
+        "before default deny, give operators an identity: mesh-node policy allow \(surveyor.namespace)/operator --everywhere --dry-run"
       )
     }
     if format == .table, (try? surveyor.client.call(AdminAPI.status))?.hardened == false {
-      Terminal.line("the cluster is not hardened; when all hosts are adopted, see what is open: mesh-node harden")
+      Terminal.line("the cluster is not hardened; when all hosts are adopted, see what is open: mesh-node cluster harden")
     }
     return .done
   }

@@ -33,7 +33,7 @@ enum SavedFirewall {
       .warning(
         .firewall, "\($0.path) has tables of the mesh: \($0.ruleset.meshTables.joined(separator: ", "))",
         why: "nft refuses the whole file with them; only a start of nftables.service removes them first",
-        fix: "mesh-node clean-firewall")
+        fix: "mesh-node node clean-firewall")
     }
     if Systemctl.isRunning, (try? Systemctl.property("ActiveState", of: "nftables.service")) == "failed" {
       results.append(

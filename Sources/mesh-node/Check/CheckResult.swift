@@ -38,13 +38,14 @@ struct CheckResult: Encodable {
   }
 
   /// The results by area, and their sum.
-  static func report(_ results: [CheckResult]) -> [String] {
+  static func report(_ results: [CheckResult], listsPasses: Bool) -> [String] {
     let sections = Area.allCases.flatMap { area -> [String] in
-      let lines = results.filter { $0.area == area }.flatMap(\.lines)
+      let lines = results.filter { $0.area == area && (listsPasses || $0.outcome != .ok) }.flatMap(\.lines)
       return lines.isEmpty ? [] : [Terminal.styled(area.rawValue, .bold)] + lines
     }
     func count(_ outcome: Outcome) -> Int { results.count { $0.outcome == outcome } }
-    return sections + ["", "\(count(.ok)) passed, \(count(.warning)) with a warning, \(count(.error)) failed"]
+    let sum = "\(count(.ok)) passed, \(count(.warning)) with a warning, \(count(.error)) failed"
+    return sections + (sections.isEmpty ? [] : [""]) + [listsPasses ? sum : "\(sum); --verbose lists them all"]
   }
 
   private var lines: [String] {

@@ -43,6 +43,6 @@ enum ClusterChecks {
 
   /// What restores the cluster when all its hosts are lost.
   static func whatToKeep(secretAt path: String) -> String {
-    "keep a copy of \(path) and regular backups (mesh-node backup FILE) away from the cluster's hosts"
+    "keep a copy of \(path) and regular backups (mesh-node cluster backup FILE) away from the cluster's hosts"
   }
 }

@@ -13,7 +13,7 @@ enum HardeningChecks {
         .rights, "the cluster is not hardened",
         why: report.findings.filter { $0.effect == .closes }.prefix(CheckLimits.openFindingsShown)
           .map { "\($0.subject): \($0.reason)" }.joined(separator: "; "),
-        fix: "mesh-node harden")
+        fix: "mesh-node cluster harden")
     let named = report.findings.filter { finding in
       finding.effect == .remains
         || finding.effect == .stops && report.hardened && !others.contains { $0.finding.hasPrefix(finding.subject + " ") }

@@ -59,7 +59,7 @@ enum NodeChecks {
     guard status.version != MeshVersion.version else { return nil }
     return .warning(
       .node, "the node runs version \(status.version), this program is \(MeshVersion.version)",
-      why: "an upgrade has not taken effect", fix: "mesh-node reload")
+      why: "an upgrade has not taken effect", fix: "mesh-node node reload")
   }
 
   private static func versions(of members: [MemberInfo], comparedTo own: String) -> [CheckResult] {
@@ -116,7 +116,7 @@ enum NodeChecks {
       guard one.version != status.version else { return .ok(.node, "\(one.words) serves until its last connection ends") }
       return .warning(
         .node, "\(one.words) still serves", why: "its connections lack the fixes of version \(status.version)",
-        fix: "restart its clients at a time of your choice, or run: mesh-node reload --drain 10m")
+        fix: "restart its clients at a time of your choice, or run: mesh-node node reload --drain 10m")
     }
     guard all.count >= ReplacedProcessInfo.limit else { return results }
     return results + [
@@ -154,7 +154,7 @@ enum NodeChecks {
       CheckResult.warning(
         .peers, "the state of \(member.name) is '\(member.shownState)'",
         why: member.state == "left" ? "its workloads get no requests" : "its workloads are called only when no others are left",
-        fix: "run mesh-node check there" + (hasQuorum ? "; when it is gone for good: mesh-node forget \(member.name)" : "")
+        fix: "run mesh-node check there" + (hasQuorum ? "; when it is gone for good: mesh-node node forget \(member.name)" : "")
       ).coded(.nodeDown)
     }
   }

@@ -86,7 +86,7 @@ struct AdminSocket: Sendable {
     switch code {
     case EACCES, EPERM:
       return CommandFailure(
-        "no permission for \(path); run this as the user that started node \(node)"
+        "no permission for \(path); use sudo, or run this as the user that started node \(node)"
           + (registrationPath.map { ", or make sure that the node runs and that this user can reach \($0)" } ?? ""))
     case ENOENT, ECONNREFUSED:
       if let address, code == ENOENT, !AddressForm.isLoopback(address), !fileExists(String(path.dropLast("/admin.sock".count))),

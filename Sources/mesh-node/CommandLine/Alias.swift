@@ -1,20 +1,42 @@
-/// Another name for a command.
+/// One or two words that users bring from kubectl and istioctl, and the command that does their job.
 struct Alias: Sendable {
-  let name: String
+  let spelling: String
   let command: Command
+  /// The words that it puts before the user's own.
+  let implied: [String]
 
-  private init(_ name: String, for command: Command) {
-    self.name = name
+  private init(_ spelling: String, for command: Command, adding implied: [String] = []) {
+    self.spelling = spelling
     self.command = command
+    self.implied = implied
   }
 
-  static let all: [Alias] = [Alias("nodes", for: .members), Alias("proxy-config", for: .config), Alias("pc", for: .config)]
+  static let all: [Alias] = ofCommands + ofKinds.joined()
+
+  static let ofCommands: [Alias] = [
+    Alias("nodes", for: .members), Alias("node list", for: .members), Alias("pods", for: .workloads),
+    Alias("proxy-config", for: .config), Alias("pc", for: .config),
+    Alias("create", for: .apply), Alias("create secret", for: .secret, adding: ["create"]),
+    Alias("diff", for: .apply, adding: ["--dry-run"]), Alias("validate", for: .analyze), Alias("lint", for: .analyze),
+    Alias("precheck", for: .check, adding: ["--pre"]), Alias("events", for: .history), Alias("bug-report", for: .diagnose),
+  ]
+
+  private static let ofKinds: [[Alias]] = [
+    getting("pods pod po workloads workload deployments deployment deploy replicasets replicaset rs", by: .workloads),
+    getting("statefulsets statefulset sts daemonsets daemonset ds jobs job", by: .workloads),
+    getting("nodes node no members", by: .members),
+    getting("events event ev", by: .history),
+    getting("roles role leases lease", by: .roles),
+    getting("csr", by: .certificates),
+  ]
+
+  private static func getting(_ kinds: String, by command: Command) -> [Alias] {
+    kinds.split(separator: " ").map { Alias("get \($0)", for: command) }
+  }
+
+  /// The command that lists a kind which is no configuration.
+  static func command(listing kind: String) -> Command? { CommandTree.command(spelled: "get \(kind.lowercased())")?.command }
 
   /// Commands that print a list. They accept `list` after their name, since `token list` and `gateway list` make it a habit.
   static let listing: [Command] = [.members, .sites, .roles, .services, .workloads, .certificates, .history]
-}
-
-extension [Command] {
-  /// By its name or an alias.
-  func named(_ word: String) -> Command? { first { $0.name == word } ?? Alias.all.first { $0.name == word }?.command }
 }

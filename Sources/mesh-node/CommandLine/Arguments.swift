@@ -6,6 +6,7 @@ struct Arguments: Sendable {
   private(set) var subcommand: Subcommand?
   private(set) var scope: Scope
   let fallback: NodeFallback = .init()
+  let fileChoice: ClusterFileChoice = .init()
   private let formats: [String]
   private var flags: Set<String> = []
   var values: [String: [String]] = [:]
@@ -19,7 +20,7 @@ struct Arguments: Sendable {
 
   /// Parses `words` against the command's options; `--name=value`, `--name value`, `-s value` and `-svalue` are alike.
   init(_ words: [String], for command: Command) throws(UsageError) {
-    self.command = command.name
+    self.command = command.path
     scope = command.scope
     formats = command.formats
     let options = command.options + commonOptions
@@ -36,7 +37,7 @@ struct Arguments: Sendable {
         operands.append(word)
         continue
       }
-      let (option, attached) = try Self.find(word, in: options, command: command.name)
+      let (option, attached) = try Self.find(word, in: options, command: command.path)
       guard option.placeholder != nil else {
         // kubectl says `--dry-run=server`, `--wait=false`.
         switch attached {
@@ -73,6 +74,14 @@ struct Arguments: Sendable {
     if let text = value("output"), !formats.isEmpty, !formats.contains(text) { _ = try format }
   }
 
+  /// The subcommand would drop them.
+  func refuseOptionsOfOtherSubcommands(of command: Command) throws(UsageError) {
+    guard let chosen = subcommand ?? command.subcommands.first(where: { $0.isDefault && operands.isEmpty }) else { return }
+    for name in command.options.map(\.name) where !chosen.options.contains(name) && (flag(name) || value(name) != nil) {
+      throw UsageError("'\(command.path) \(chosen.name)' has no option --\(name)")
+    }
+  }
+
   /// The namespace to which `-n` limits a list; nil: all of them.
   var namespaceFilter: String? { flag("all-namespaces") ? nil : value("namespace") }
 
@@ -80,10 +89,11 @@ struct Arguments: Sendable {
   private static func surplus(_ word: String, _ command: Command) -> UsageError {
     if command.startsProgram { return UsageError("put the application's command after --: -- \(word)") }
     if command.options.contains(where: { $0.name == "filename" }) {
-      return UsageError("specify files with -f: mesh-node \(command.name) -f \(word)")
+      return UsageError(
+        "'\(command.path)' takes no argument '\(word)'; specify files with -f: mesh-node \(command.path) -f \(word)")
     }
     let namespace = command.options.contains { $0.name == "namespace" } ? ", a namespace with -n" : ""
-    return UsageError("'\(command.name)' takes no argument '\(word)'; specify a node with --node\(namespace)")
+    return UsageError("'\(command.path)' takes no argument '\(word)'; specify a node with --node\(namespace)")
   }
 
   private static func find(

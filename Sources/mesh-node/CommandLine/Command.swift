@@ -21,6 +21,9 @@ struct CommandOption: Sendable {
       name: name, short: short, placeholder: placeholder, help: help, values: values ?? Candidates(placeholder: placeholder))
   }
 
+  /// As the help lists it: `-o, --output FORMAT`.
+  var synopsis: String { "\(short.map { "-\($0), " } ?? "    ")--\(name)\(placeholder.map { " " + $0 } ?? "")" }
+
   /// Whether `word` is this option without a value attached.
   func isSpelled(_ word: String) -> Bool { word == "--\(name)" || word == short.map { "-\($0)" } }
 
@@ -39,11 +42,16 @@ enum Scope: Sendable {
   case cluster
   /// It acts on one node, or needs none. It never goes to another node.
   case node
+  /// It prepares or starts a node, so a node that runs already does not tell which cluster file is meant.
+  case stoppedNode
 }
 
 /// A command: everything that `--help`, completion, parsing and dispatch need.
 struct Command: Sendable {
+  /// One word, which calls it wherever the help lists it.
   let name: String
+  /// The words by which the help lists it, such as `node drain`.
+  private(set) var path: String
   let group: Group
   /// Without a subcommand.
   let scope: Scope
@@ -59,6 +67,8 @@ struct Command: Sendable {
   let examples: [String]
   let subcommands: [Subcommand]
   let options: [CommandOption]
+  /// The names of the options that its help shows without `--all`; empty: all of them.
+  let everydayOptions: [String]
   /// The values of `-o`; empty: the command has no result to print.
   let formats: [String]
   let run: @Sendable (Arguments) async throws -> ExitStatus
@@ -79,10 +89,11 @@ struct Command: Sendable {
   init(
     _ name: String, _ group: Group, scope: Scope, mainOptions: String = "", operands: String = "", program: String = "",
     summary: String, discussion: String = "", examples: [String] = [], subcommands: [Subcommand] = [],
-    options: [CommandOption] = [], formats: [String] = OutputFormat.names,
+    options: [CommandOption] = [], everydayOptions: [String] = [], formats: [String] = OutputFormat.names,
     run: @escaping @Sendable (Arguments) async throws -> ExitStatus
   ) {
     self.name = name
+    path = name
     self.group = group
     self.scope = scope
     self.mainOptions = mainOptions
@@ -93,8 +104,15 @@ struct Command: Sendable {
     self.examples = examples
     self.subcommands = subcommands
     self.options = options
+    self.everydayOptions = everydayOptions
     self.formats = formats
     self.run = run
+  }
+
+  func under(_ parent: String, as word: String? = nil) -> Command {
+    var command = self
+    command.path = "\(parent) \(word ?? name)"
+    return command
   }
 
   /// The subcommand with which these operands begin.
@@ -110,6 +128,8 @@ struct Subcommand: Sendable {
   let operands: String
   /// Other words for a name of one word.
   let aliases: [String]
+  /// The command does this when it gets no operand.
+  let isDefault: Bool
   let summary: String
   let discussion: String
   let examples: [String]
@@ -118,13 +138,15 @@ struct Subcommand: Sendable {
   var words: [String] { name.split(separator: " ").map(String.init) }
 
   init(
-    _ name: String, scope: Scope, operands: String = "", aliases: [String] = [], summary: String, discussion: String = "",
+    _ name: String, scope: Scope, operands: String = "", aliases: [String] = [], isDefault: Bool = false, summary: String,
+    discussion: String = "",
     examples: [String], options: [String] = []
   ) {
     self.name = name
     self.scope = scope
     self.operands = operands
     self.aliases = aliases
+    self.isDefault = isDefault
     self.summary = summary
     self.discussion = discussion
     self.examples = examples
@@ -158,7 +180,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
     case .usage: "the command line is wrong"
     case .departed: "start: the node has left the cluster"
     case .noVerdict: "rollout with --detailed-exit-code: the wait has ended without a verdict"
-    case .found: "analyze, policy check and harden: a problem was found"
+    case .found: "analyze, policy check and cluster harden: a problem was found"
     }
   }
 

@@ -1,68 +1,40 @@
-/// The text of `mesh-node --help` and `mesh-node COMMAND --help`.
+/// The text of `mesh-node COMMAND --help`.
 struct Help {
-  private static let everyday: [Command] = [.demo, .start, .members, .run, .apply, .top, .explain, .dashboard]
-
   private var page: HelpPage = .init()
 
-  static func overview(_ commands: [Command]) -> String {
-    var page = HelpPage()
-    page.add(
-      paragraphs: """
-        mesh-node is an Istio-compatible service mesh with no separate control plane. One process on each host carries the
-        traffic of that host's applications. Together, these nodes agree on configuration, certificates and roles.
-
-        usage: mesh-node COMMAND [OPTIONS]
-        """)
-    let column = commands.map(\.name.count).max() ?? 0
-    let groups = Command.Group.allCases.map { group in (group.rawValue, commands.filter { $0.group == group }) }
-    for (heading, members) in [("Everyday commands", everyday)] + groups {
-      page.add(heading, rows: members.map { ($0.name, $0.summary) }, column: column)
-    }
-    page.add(
-      "Exit codes",
-      rows: ExitStatus.allCases.map { ("\($0.rawValue)", $0.meaning) }
-        + [("126", "exec: its command cannot be executed"), ("127", "exec: its command was not found")])
-    page.add(
-      paragraphs: """
-        Otherwise, exec exits with the code of its command.
-
-        Every command takes --config FILE, --node NAME and --help. Every command that has a result prints it as JSON with -o json.
-
-        Try it: mesh-node demo
-        """)
-    return page.text
-  }
-
-  static func command(_ command: Command, _ subcommand: Subcommand? = nil) -> String {
+  static func command(_ command: Command, _ subcommand: Subcommand?, isFull: Bool) -> String {
     var help = Help()
-    if let subcommand { help.describe(subcommand, of: command) } else { help.describe(command) }
+    if let subcommand { help.describe(subcommand, of: command) } else { help.describe(command, isFull: isFull) }
     return help.page.text
   }
 
-  private mutating func describe(_ command: Command) {
+  private mutating func describe(_ command: Command, isFull: Bool) {
     let forms = command.operands.split(separator: " | ").map(String.init)
-    let usages = (forms.isEmpty ? [""] : forms).map { [command.name, "[OPTIONS]", command.mainOptions, $0, command.program] }
-    introduce(
-      usages, command.summary, command.discussion, aliases: Alias.all.filter { $0.command.name == command.name }.map(\.name))
-    page.add("subcommands", rows: command.subcommands.map { ($0.name, $0.summary) })
-    if !command.subcommands.isEmpty {
-      page.add(paragraphs: "Each has its own help: mesh-node \(command.name) SUBCOMMAND --help")
-    }
+    let usages = (forms.isEmpty ? [""] : forms).map { [command.path, "[OPTIONS]", command.mainOptions, $0, command.program] }
+    let aliases =
+      [command.name] + Alias.ofCommands.filter { $0.command.name == command.name && $0.implied.isEmpty }.map(\.spelling)
+    introduce(usages, command.summary, command.discussion, aliases: aliases.filter { isFull && $0 != command.path })
+    let children = CommandTree.children(of: command.path).map { ($0.lastWord, $0.summary) }
+    page.add(subcommands: children + command.subcommands.map { ($0.name, $0.summary) }, of: command.path)
     page.add(examples: command.examples + command.subcommands.compactMap(\.examples.first))
-    list(command.options, command.scope, formats: command.formats)
+    let everyday = command.everydayOptions.compactMap { name in command.options.first { $0.name == name } }
+    if isFull || everyday.isEmpty { return list(command.options, command.scope, formats: command.formats) }
+    list(CommandOption.section("everyday options", everyday), command.scope, formats: command.formats)
+    page.add(
+      paragraphs: "For \(command.options.count - everyday.count) further options: mesh-node \(command.path) --help --all")
   }
 
   private mutating func describe(_ subcommand: Subcommand, of command: Command) {
     introduce(
-      [[command.name, subcommand.name, "[OPTIONS]", subcommand.operands]], subcommand.summary, subcommand.discussion,
-      aliases: subcommand.aliases.map { "\(command.name) \($0)" })
+      [[command.path, subcommand.name, "[OPTIONS]", subcommand.operands]], subcommand.summary, subcommand.discussion,
+      aliases: subcommand.aliases.map { "\(command.path) \($0)" })
     page.add(examples: subcommand.examples)
     list(command.options.filter { subcommand.options.contains($0.name) }, subcommand.scope, formats: command.formats)
   }
 
   private mutating func introduce(_ usages: [[String]], _ summary: String, _ discussion: String, aliases: [String]) {
     page.add(usages: usages.map { (["mesh-node"] + $0).filter { !$0.isEmpty }.joined(separator: " ") })
-    page.add(paragraphs: summary.prefix(1).uppercased() + summary.dropFirst() + ".")
+    page.add(summary: summary)
     page.add(paragraphs: discussion)
     if !aliases.isEmpty { page.add(paragraphs: "aliases: " + aliases.joined(separator: ", ")) }
   }
@@ -72,7 +44,6 @@ struct Help {
     var seen: Set<String> = []
     for section in options.map(\.section) where seen.insert(section).inserted {
       let rows = options.filter { $0.section == section }.map { option in
-        let short = option.short.map { "-\($0), " } ?? "    "
         let help =
           switch option.name {
           case "output": "\(alternatives(formats)) (default: table)"
@@ -80,7 +51,7 @@ struct Help {
             "the node to ask (default: $MESH_NODE, or this host's node; if that is down, another node on this host)"
           default: option.help
           }
-        return ("\(short)--\(option.name)\(option.placeholder.map { " " + $0 } ?? "")", help)
+        return (option.synopsis, help)
       }
       page.add(section, rows: rows)
     }

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// Blocks of help text, wrapped at the width of the terminal. `scripts/package/manual-page` reads this layout.
+/// Blocks of help text, wrapped at the width of the terminal. `scripts/package/manual` reads this layout.
 struct HelpPage {
   private static let widthMin: Int = 40
   /// Longer lines are hard to read, however wide the window is.
@@ -24,6 +24,13 @@ struct HelpPage {
   mutating func add(usages: [String]) {
     blocks.append(
       usages.enumerated().flatMap { wrap($1.split(separator: " "), after: $0 == 0 ? "usage: " : "   or: ", indent: 9) })
+  }
+
+  mutating func add(summary: String) { add(paragraphs: summary.prefix(1).uppercased() + summary.dropFirst() + ".") }
+
+  mutating func add(subcommands rows: [(String, String)], of path: String) {
+    add("subcommands", rows: rows)
+    if !rows.isEmpty { add(paragraphs: "Each has its own help: mesh-node \(path) SUBCOMMAND --help") }
   }
 
   mutating func add(paragraphs text: String) {

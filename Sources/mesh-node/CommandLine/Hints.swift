@@ -9,31 +9,42 @@ enum Hints {
     .rotateJoinSecret, .maintenance,
   ]
 
-  /// For a command that mesh-node does not have: by its meaning, else by its spelling.
-  static func answer(toCommand name: String, among commands: [Command]) -> String? {
+  static func refusal(ofCommand word: String, under parent: ParentCommand?) -> String {
+    let shown = Terminal.clean(word)
+    guard let parent else { return "there is no command '\(shown)'" + (answer(toCommand: word).map { "; \($0)" } ?? "") }
+    let elsewhere = CommandTree.command(spelled: word).map { "did you mean: mesh-node \($0.command.path)" }
+    let choice = "expected \(alternatives(CommandTree.children(of: parent.name).map(\.lastWord)))"
+    return "there is no command '\(parent.name) \(shown)'; \(elsewhere ?? choice)"
+  }
+
+  /// By its meaning, else by its spelling.
+  private static func answer(toCommand name: String) -> String? {
     if let answer = answer(toMeaning: name.lowercased()) { return answer }
-    guard let nearest = Spelling.nearest(to: name, among: commands.map(\.name) + Alias.all.map(\.name)) else { return nil }
-    return disruptive.contains { $0.name == nearest } ? nil : "did you mean '\(nearest)'?"
+    let known = CommandTree.commands.map(\.name) + CommandTree.parents.map(\.name) + Alias.ofCommands.map(\.spelling)
+    guard let nearest = Spelling.nearest(to: name, among: known), !disruptive.contains(where: { $0.name == nearest }) else {
+      return nil
+    }
+    return "did you mean '\(CommandTree.commands.first { $0.name == nearest }?.path ?? nearest)'?"
   }
 
   private static func answer(toMeaning name: String) -> String? {
     switch name {
     case "restart":
-      "mesh-node reload replaces a node's process and keeps its connections; for a full restart, use mesh-node stop and "
+      "mesh-node node reload replaces a node's process and keeps its connections; for a full restart, use mesh-node stop and "
         + "mesh-node start, or systemctl restart mesh-node"
     case "upgrade", "update", "downgrade":
-      "install the new package on one host after the other; without the package, replace the program and run: mesh-node reload"
+      "install the new package on one host after the other; without the package, replace the program and run: mesh-node node reload"
     case "leader", "raft", "quorum", "voters", "peers", "election":
       "mesh-node members shows the Raft leader and the voters, and mesh-node roles shows which node has each control role"
     case "failover", "transfer", "step-down": "to move a control role, use: mesh-node roles transfer ROLE NODE"
     case "kill", "shutdown", "down", "halt", "quit": "mesh-node stop shuts a node down; it stays a member and can start again"
     case "up", "serve", "server", "agent": "mesh-node start runs a node, and mesh-node demo runs three with an application"
     case "remove", "rm", "destroy", "force-leave":
-      "read the help of delete (configuration objects), detach (applications), leave (a running node) or forget (a dead node)"
-    case "list", "ls", "show": "mesh-node members, services and workloads list these, and mesh-node get lists the configuration"
-    case "node", "member", "cluster", "cluster-info", "check-inject", "info", "health":
+      "read the help of delete (configuration objects), detach (applications), node leave (a running node) or node forget (a dead node)"
+    case "list", "ls", "show":
+      "mesh-node members, services and workload list show these, and mesh-node get lists the configuration"
+    case "member", "cluster-info", "check-inject", "info", "health":
       "use mesh-node members for the cluster, and mesh-node status for one node"
-    case "pods", "pod": "use: mesh-node workloads"
     case "secrets": "mesh-node get secrets lists them, and mesh-node secret create makes one"
     case "undo", "revert": "mesh-node history lists the revisions to which you can roll back"
     case "canary", "release", "deploy": "mesh-node rollout releases a new version, and mesh-node run starts an application"
@@ -42,38 +53,18 @@ enum Hints {
         + "mesh-node tap shows requests"
     case "proxy-status", "ps":
       "mesh-node members shows which revision each node serves, and mesh-node status shows one node and its xDS clients"
-    case "create": "use mesh-node apply -f FILE, or for a Secret: mesh-node secret create tls|generic"
     case "replace", "patch", "set", "label", "annotate": "use mesh-node apply -f FILE, or mesh-node edit KIND NAME"
-    case "diff": "use: mesh-node apply --dry-run -f FILE"
-    case "validate", "lint": "use: mesh-node analyze -f FILE"
     case "wait": "use: mesh-node apply --wait -f FILE"
     case "cp", "debug", "port-forward": "applications are ordinary programs on their host, so use the tools of that host"
-    case "stat", "stats", "viz", "metrics": "use mesh-node top, or mesh-node edges to see who calls whom"
+    case "stat", "stats", "viz", "metrics": "use mesh-node top, or mesh-node top edges to see who calls whom"
     case "scale", "autoscale": "start each instance with mesh-node run, on as many hosts as you like"
-    case "cordon", "uncordon", "taint": "use mesh-node drain NODE and mesh-node undrain NODE"
-    case "precheck": "use: mesh-node check --pre"
+    case "cordon", "uncordon", "taint": "use mesh-node node drain NODE and mesh-node node undrain NODE"
     case "api-resources", "api-versions": "mesh-node get all -A shows the objects that exist"
-    case "events": "use: mesh-node history"
     case "install", "manifest", "operator", "kube-inject", "tag", "waypoint":
       "there is no control plane to install: set a host up with mesh-node bootstrap or join, or run mesh-node start"
-    case "uninstall": "see mesh-node leave --help, and then remove the package"
-    case "bug-report": "use: mesh-node diagnose"
+    case "uninstall": "see mesh-node node leave --help, and then remove the package"
     case "experimental", "x", "ztunnel-config", "zc", "admin", "authz", "authn":
       "see mesh-node status, config, describe and explain"
-    default: nil
-    }
-  }
-
-  /// For a kind of objects that mesh-node shows by a command of its own.
-  static func answer(toKind word: String) -> String? {
-    switch word.lowercased() {
-    case "pods", "pod", "po", "deployments", "deployment", "deploy", "replicasets", "replicaset", "rs", "statefulsets",
-      "statefulset", "sts", "daemonsets", "daemonset", "ds", "jobs", "job", "workloads", "workload":
-      "workloads are shown by: mesh-node workloads"
-    case "nodes", "node", "no", "members": "nodes are shown by: mesh-node members"
-    case "events", "event", "ev": "changes are shown by: mesh-node history"
-    case "roles", "role", "leases", "lease": "control roles are shown by: mesh-node roles"
-    case "certificates", "certificate", "csr": "certificates are shown by: mesh-node certificates"
     default: nil
     }
   }
@@ -92,8 +83,8 @@ enum Hints {
   /// Refuses kinds, with commas between, that have a command of their own.
   static func check(kinds: String) throws(UsageError) {
     for word in kinds.split(separator: ",") where ObjectKind(named: String(word)) == nil {
-      if let answer = answer(toKind: String(word)) {
-        throw UsageError("'\(word)' is not a kind of configuration object; \(answer)")
+      if let command = Alias.command(listing: String(word)) {
+        throw UsageError("'\(word)' is not a kind of configuration object; these are listed by: mesh-node \(command.path)")
       }
     }
   }

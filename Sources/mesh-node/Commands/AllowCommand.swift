@@ -17,10 +17,10 @@ extension Command {
       policy is also the namespace's default deny.
       """,
     examples: [
-      "mesh-node allow web worker db --dry-run",
-      "mesh-node allow monitoring/prometheus db --port 9187",
-      "mesh-node allow worker db --remove",
-      "mesh-node allow default/operator --everywhere --dry-run",
+      "mesh-node policy allow web worker db --dry-run",
+      "mesh-node policy allow monitoring/prometheus db --port 9187",
+      "mesh-node policy allow worker db --remove",
+      "mesh-node policy allow default/operator --everywhere --dry-run",
     ],
     options: [
       .value("port", "PORT", "only this port, on which the target's application listens; repeatable"),
@@ -32,7 +32,8 @@ extension Command {
   ) { arguments in
     let operands = arguments.operands + (arguments.flag("everywhere") ? [AllowRequest.everywhere] : [])
     guard operands.count >= 2, let target = operands.last else {
-      throw UsageError("specify the callers and the target: mesh-node allow CALLER TARGET, for example mesh-node allow web db")
+      throw UsageError(
+        "specify the callers and the target: mesh-node policy allow CALLER TARGET, for example mesh-node policy allow web db")
     }
     let ports = try arguments.allValues("port").map { text throws(UsageError) in
       guard let port = UInt16(text), port > 0 else { throw UsageError("--port is a number from 1 to 65535, not '\(text)'") }

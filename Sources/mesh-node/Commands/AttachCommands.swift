@@ -35,7 +35,10 @@ extension Command {
       .value("engine-socket", "FILE", "the socket of the container engine (default: Docker's or podman's)"),
       .flag("foreground", "follow the containers in this process, instead of installing a unit that does"),
       .value("pid", "PID", "capture the network of this process"),
-    ] + AttachOptions.all
+    ] + AttachOptions.all,
+    everydayOptions: [
+      "now", "container", "compose", "service", "version", "namespace", "service-account", "port", "address", "protocol",
+    ]
   ) { arguments in
     let selectors = try ContainerSelector.all(in: arguments)
     guard arguments.operands.count + selectors.count + arguments.allValues("pid").count == 1 else {
@@ -117,11 +120,11 @@ extension Command {
       have finished. The workload can still make calls. It gets traffic again when you restart its mesh-node run or its
       attached unit.
       """,
-    examples: ["mesh-node withdraw reviews-v2"],
+    examples: ["mesh-node workload withdraw reviews-v2"],
     options: [.value("namespace", short: "n", "NAMESPACE", "its namespace (default: default)")]
   ) { arguments in
     guard arguments.operands.count == 1, let name = arguments.operands.first else {
-      throw UsageError("specify one workload: mesh-node withdraw reviews-v2")
+      throw UsageError("specify one workload: mesh-node workload withdraw reviews-v2")
     }
     let message = try AdminClient(arguments).withdraw(name, in: arguments.value("namespace") ?? "default")
     return try report(["\(name): \(message)"], arguments)

@@ -9,16 +9,16 @@ extension Command {
       This authority signs the certificates of nodes and workloads. A change interrupts no request: the old and the new
       authority are both trusted until every certificate is renewed, and then the command returns.
       """,
-    examples: ["mesh-node ca"],
+    examples: ["mesh-node cert ca"],
     subcommands: [
       Subcommand(
         "use", scope: .cluster, operands: "FOLDER", summary: "switch to your own certificate authority",
         discussion:
           "FOLDER has the files that Istio reads: \(OperatorAuthority.File.allCases.map(\.rawValue).joined(separator: ", ")).",
-        examples: ["mesh-node ca use ./cacerts"]),
+        examples: ["mesh-node cert ca use ./cacerts"]),
       Subcommand(
         "built-in", scope: .cluster, summary: "switch back to the nodes' built-in authorities",
-        examples: ["mesh-node ca built-in"]),
+        examples: ["mesh-node cert ca built-in"]),
     ]
   ) { arguments in
     let client = try AdminClient(arguments)

@@ -17,7 +17,7 @@ extension Command {
 
       The values of Secrets stay encrypted with the join secret. Keep a copy of the join secret too, in another place.
       """,
-    examples: ["sudo mesh-node backup mesh.backup"],
+    examples: ["sudo mesh-node cluster backup mesh.backup"],
     options: [.flag("local", "take this node's state without a quorum; it may lack the last changes")]
   ) { arguments in
     guard arguments.operands.count == 1 else { throw UsageError("specify the file: backup FILE") }
@@ -100,6 +100,6 @@ private struct BackupCommand {
       return "the Secrets of this backup open with the join secret alone: keep a copy of it from a control node"
     }
     return "warning: the Secrets of this backup open with the join secret alone, and \(secretPath) is missing; "
-      + "if you have no copy, run mesh-node rotate-join-secret on a control node and take another backup"
+      + "if you have no copy, run mesh-node cluster rotate-join-secret on a control node and take another backup"
   }
 }

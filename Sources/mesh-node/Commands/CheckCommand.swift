@@ -16,6 +16,7 @@ extension Command {
       """,
     examples: ["sudo mesh-node check", "mesh-node check --pre --token @token"],
     options: [
+      .flag("verbose", "in a terminal, also list the checks that have passed"),
       .flag("pre", "check a host whose node has not been started; its ports must be free"),
       .value("token", "@FILE", "try to reach the nodes listed in this join token, without using it up"),
       .value("resolve", "NAME", "also resolve this name, as an application on this host would"),
@@ -25,11 +26,12 @@ extension Command {
   /// Inlined into the command's async closure, this crashes the optimiser of Swift 6.3.
   @inline(never) private static func runChecks(_ arguments: Arguments) throws -> ExitStatus {
     let token = try arguments.value("token").map { try TokenStart(TokenArgument.text($0)).token }
-    let path = ClusterFile.path(arguments)
+    let path = arguments.namedFile ?? arguments.fileChoice.path(for: arguments.flag("pre") ? .stoppedNode : .node)
     let hasFile = path != ClusterFile.standardPath || fileExists(path) || arguments.value("config") != nil
     var results = try hasFile && token == nil ? checkNode(arguments) : checkNewHost(token)
     if let name = arguments.value("resolve") { results.append(NetworkChecks.lookup(of: name)) }
-    try show(results, as: arguments.format, table: CheckResult.report)
+    let listsPasses = arguments.flag("verbose") || !Terminal.isInteractive
+    try show(results, as: arguments.format) { CheckResult.report($0, listsPasses: listsPasses) }
     return results.contains { $0.outcome == .error } ? .failed : .done
   }
 
@@ -72,7 +74,7 @@ extension Command {
           running.isEmpty
           ? "this host's workloads are outside the mesh"
           : "\(running.joined(separator: ", ")) run without it; to their peers on other hosts that is a network partition"
-        results.append(.error(.node, finding, why: why, fix: Maintenance.hasBegun ? "mesh-node maintenance end" : start))
+        results.append(.error(.node, finding, why: why, fix: Maintenance.hasBegun ? "mesh-node node maintenance end" : start))
       } catch let failure as AdminFailure where failure.code == .forbidden {
         return results + [.error(.rights, failure.message, why: "the node cannot be checked", fix: "use sudo")]
       }
@@ -80,7 +82,8 @@ extension Command {
     if Maintenance.hasBegun, file.path == InstalledNode.clusterFile {
       results.append(
         .warning(
-          .node, "this host is in maintenance", why: "its attached units may be stopped", fix: "mesh-node maintenance end"))
+          .node, "this host is in maintenance", why: "its attached units may be stopped", fix: "mesh-node node maintenance end")
+      )
     }
     results += ClusterChecks.firstConfiguration(of: file, on: node)
     _ = try? ProcessSettings.raiseDescriptorLimit()

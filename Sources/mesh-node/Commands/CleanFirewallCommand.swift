@@ -8,7 +8,7 @@ extension Command {
 
       The package runs it before each start of nftables.service, and detach runs it, too.
       """,
-    examples: ["sudo mesh-node clean-firewall"], options: []
+    examples: ["sudo mesh-node node clean-firewall"], options: []
   ) { arguments in
     let changes = try SavedFirewall.removeMeshTables(from: arguments.operands)
     let lines = changes.isEmpty ? ["no saved firewall has tables of the mesh"] : changes

@@ -7,13 +7,16 @@ extension ClusterFile {
   static let standardPath = "cluster.json"
 
   /// What `--config`, `$MESH_CONFIG` or the default names.
-  static func path(_ arguments: Arguments, default fallback: String = defaultPath) -> String {
-    arguments.value("config") ?? setting("MESH_CONFIG") ?? fallback
-  }
-
-  static var defaultPath: String { [standardPath, InstalledNode.clusterFile].first(where: fileExists) ?? standardPath }
+  static func path(_ arguments: Arguments) -> String { arguments.namedFile ?? arguments.fileChoice.path(for: arguments.scope) }
 
   static func load(_ arguments: Arguments) throws -> ClusterFile {
+    guard arguments.namedFile != nil || fileExists(path(arguments)) else {
+      throw CommandFailure(
+        """
+        found neither ./\(standardPath) nor \(InstalledNode.clusterFile)
+        Change to the folder of your cluster file, or name it with --config FILE. To set this host up, use mesh-node bootstrap or join.
+        """)
+    }
     do { return try ClusterFile(readingFile: path(arguments)) } catch { throw CommandFailure(error.description) }
   }
 
@@ -32,6 +35,7 @@ extension ClusterFile {
 }
 
 extension Arguments {
+  var namedFile: String? { value("config") ?? setting("MESH_CONFIG") }
   var namedNode: String? { value("node") ?? setting("MESH_NODE") }
 }
 

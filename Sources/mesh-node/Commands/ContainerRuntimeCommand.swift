@@ -11,15 +11,15 @@ extension Command {
     subcommands: [
       Subcommand(
         "install", scope: .node, summary: "set it up for the engines of this host, without restarting a container",
-        examples: ["sudo mesh-node container-runtime install --dry-run"], options: ["dry-run"]),
+        examples: ["sudo mesh-node workload container-runtime install --dry-run"], options: ["dry-run"]),
       Subcommand(
         "remove", scope: .node, summary: "let containers start without the mesh again",
-        examples: ["sudo mesh-node container-runtime remove"],
+        examples: ["sudo mesh-node workload container-runtime remove"],
         options: ["dry-run"]),
       Subcommand(
         "hold", scope: .node, operands: "BUNDLE [SIGNAL] | -",
         summary: "wait until a container is captured or withdrawn; the runtime and the hook run this",
-        examples: ["mesh-node container-runtime hold /run/containerd/io.containerd.runtime.v2.task/moby/ID"]),
+        examples: ["mesh-node workload container-runtime hold /run/containerd/io.containerd.runtime.v2.task/moby/ID"]),
     ],
     options: [.flag("dry-run", "say what would change")]
   ) { arguments in

@@ -12,7 +12,7 @@ extension Command {
       keys, tokens and passwords, but contains the names of hosts, services and paths. Its file missing.txt lists what could
       not be collected.
       """,
-    examples: ["mesh-node diagnose report.tar.gz"]
+    examples: ["mesh-node cluster diagnose report.tar.gz"]
   ) { arguments in
     guard arguments.operands.count <= 1 else { throw UsageError("specify at most one file: diagnose FILE") }
     let client = try AdminClient(arguments)

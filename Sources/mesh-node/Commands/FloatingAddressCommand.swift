@@ -15,15 +15,16 @@ extension Command {
       Subcommand(
         "add", scope: .cluster, operands: "RANGE", summary: "allow an address or a block",
         examples: [
-          "mesh-node floating-address add 10.0.0.100", "mesh-node floating-address add 10.0.0.96/28 --worker db1 --worker db2",
+          "mesh-node workload floating-address add 10.0.0.100",
+          "mesh-node workload floating-address add 10.0.0.96/28 --worker db1 --worker db2",
         ],
         options: ["worker"]),
       Subcommand(
         "remove", scope: .cluster, operands: "RANGE", summary: "take a range back",
-        examples: ["mesh-node floating-address remove 10.0.0.100"], options: []),
+        examples: ["mesh-node workload floating-address remove 10.0.0.100"], options: []),
       Subcommand(
         "list", scope: .cluster, summary: "show the ranges, and who holds their addresses",
-        examples: ["mesh-node floating-address list"], options: []),
+        examples: ["mesh-node workload floating-address list"], options: []),
     ],
     options: [.value("worker", "NODE", "a worker node that may hold it, as all control nodes may; repeatable")]
   ) { arguments in
@@ -45,7 +46,7 @@ extension Command {
       let workers = Set((known?.workerNodes ?? []) + arguments.allValues("worker")).sorted()
       allowed.ranges.append(FloatingAddresses.Range(block, workerNodes: workers))
     } else if known == nil {
-      throw CommandFailure("\(block) is not among the ranges; see: mesh-node floating-address list")
+      throw CommandFailure("\(block) is not among the ranges; see: mesh-node workload floating-address list")
     }
     let object: [String: JSONValue] = [
       "apiVersion": .string("v1"), "kind": .string("ConfigMap"),
@@ -74,7 +75,7 @@ extension Command {
         holders: holders.filter { AddressBlock($0.key).map { range.block.contains($0.address) } == true })
     }
     try show(rows, as: format) { rows in
-      guard !rows.isEmpty else { return ["no range is allowed; to add one: mesh-node floating-address add RANGE"] }
+      guard !rows.isEmpty else { return ["no range is allowed; to add one: mesh-node workload floating-address add RANGE"] }
       var table = Table("RANGE", "WORKER NODES", "HELD")
       for row in rows {
         let held = row.holders.sorted { $0.key < $1.key }.map { "\($0.key) by \($0.value)" }

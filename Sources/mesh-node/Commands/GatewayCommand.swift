@@ -8,7 +8,7 @@ extension Command {
     discussion: "Without a subcommand, it lists the gateways.",
     subcommands: [
       Subcommand(
-        "list", scope: .cluster, summary: "list the gateways of all nodes",
+        "list", scope: .cluster, isDefault: true, summary: "list the gateways of all nodes",
         examples: ["mesh-node gateway list"], options: ["namespace", "all-namespaces"]),
       Subcommand(
         "add", scope: .node, operands: "[NAME]", summary: "start a gateway on this node, or change it",

@@ -9,12 +9,12 @@ extension Command {
     "grant-user", .workloads, scope: .node, operands: "USER", summary: "permit a user of this host to register workloads",
     discussion: """
       Adds an entry to workloadUsers in this host's cluster file, and reloads the node if it runs. The user can then use
-      mesh-node run without sudo, and gets no other permission. To revoke the grant, delete its entry and run mesh-node
-      reload.
+      mesh-node run without sudo, and gets no other permission. To revoke the grant, delete its entry and run
+      mesh-node node reload.
       """,
     examples: [
-      "sudo mesh-node grant-user reviews --service reviews --service-account reviews",
-      "sudo mesh-node grant-user deploy --namespace shop --service '*' --service-account '*' --capture",
+      "sudo mesh-node workload grant-user reviews --service reviews --service-account reviews",
+      "sudo mesh-node workload grant-user deploy --namespace shop --service '*' --service-account '*' --capture",
     ],
     options: [
       .value("service", "SERVICE", "a service for which the user may register workloads, or * for all; repeatable"),
@@ -39,7 +39,7 @@ extension Command {
       return try await Command.reload.run(
         Arguments(place + arguments.allValues("output").map { "--output=\($0)" }, for: .reload))
     }
-    lines.append("it applies from the node's next start, or after: mesh-node reload")
+    lines.append("it applies from the node's next start, or after: mesh-node node reload")
     return try report(lines, arguments)
   }
 
@@ -60,7 +60,7 @@ extension Command {
 extension WorkloadGrant {
   fileprivate init(_ arguments: Arguments) throws {
     guard arguments.operands.count == 1, let user = arguments.operands.first else {
-      throw UsageError("specify one user: mesh-node grant-user reviews --service reviews --service-account reviews")
+      throw UsageError("specify one user: mesh-node workload grant-user reviews --service reviews --service-account reviews")
     }
     let accounts = arguments.allValues("service-account")
     let services = arguments.allValues("service")

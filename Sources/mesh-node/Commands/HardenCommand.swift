@@ -12,7 +12,7 @@ extension Command {
 
       The exit code is 79 if something would stop or a node did not answer, and 1 if --yes or --undo fails.
       """,
-    examples: ["mesh-node harden", "mesh-node harden --yes"],
+    examples: ["mesh-node cluster harden", "mesh-node cluster harden --yes"],
     options: [
       .flag("yes", "harden the cluster, and wait until all live nodes enforce it"),
       .flag("undo", "turn the hardened mode off again"),
@@ -45,16 +45,16 @@ extension HardeningReport {
 
   private var conclusion: [String] {
     let keys = findings.contains { $0.effect == .stops && $0.remedy?.hasPrefix("\"") == true }
-    let advice = keys ? ["Keys go into the cluster file of every node; a node reads them at: mesh-node reload"] : []
+    let advice = keys ? ["Keys go into the cluster file of every node; a node reads them at: mesh-node node reload"] : []
     if hardened {
-      return advice + ["The cluster is hardened." + (stopsAnything ? " To open it again: mesh-node harden --undo" : "")]
+      return advice + ["The cluster is hardened." + (stopsAnything ? " To open it again: mesh-node cluster harden --undo" : "")]
     }
     let next =
       !blockedBy.isEmpty
       ? "It cannot be hardened without \(Terminal.clean(blockedBy.joined(separator: ", ")))."
       : stopsAnything
-        ? "Follow the remedies first, or accept the loss: mesh-node harden --yes"
-        : "Nothing that it runs now would stop. To harden it: mesh-node harden --yes"
+        ? "Follow the remedies first, or accept the loss: mesh-node cluster harden --yes"
+        : "Nothing that it runs now would stop. To harden it: mesh-node cluster harden --yes"
     return advice + ["The cluster is not hardened. \(next)"]
   }
 

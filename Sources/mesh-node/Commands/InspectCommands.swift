@@ -51,7 +51,7 @@ extension Command {
   static let workloads = Command(
     "workloads", .inspect, scope: .cluster, summary: "list the workloads of all nodes",
     discussion: "The list includes workloads that have no port and only make calls.",
-    examples: ["mesh-node workloads", "mesh-node workloads -n shop -o json"],
+    examples: ["mesh-node workload list", "mesh-node workload list -n shop -o json"],
     options: [watchOption] + namespaceFilterOptions
   ) { arguments in
     let namespace = arguments.namespaceFilter
@@ -74,7 +74,7 @@ extension Command {
 
   static let certificates = Command(
     "certificates", .security, scope: .cluster, summary: "list a node's certificates and when they expire",
-    examples: ["mesh-node certificates", "mesh-node certificates --acme"],
+    examples: ["mesh-node cert list", "mesh-node cert list --acme"],
     options: [.flag("acme", "list the certificates that the cluster orders by ACME, and the state of each order")]
   ) { arguments in
     if arguments.flag("acme") {
@@ -147,7 +147,7 @@ func serviceLines(_ services: [ServiceInfo]) -> [String] {
   return table.isEmpty ? ["No services. Apply Kubernetes Service documents, or start one with: mesh-node run"] : table.lines
 }
 
-private func workloadLines(_ workloads: [WorkloadInfo]) -> [String] {
+func workloadLines(_ workloads: [WorkloadInfo]) -> [String] {
   var table = Table("WORKLOAD", "NAMESPACE", "NODE", "ACCOUNT", "SERVICE", "PORTS", "HEALTH", states: [6])
   for workload in workloads {
     table.row(
@@ -170,7 +170,7 @@ func statusLines(_ status: NodeStatus) -> [String] {
     "  revision     \(status.servedRevision) served, \(status.revision) known",
     "  registry     digest \(status.registryDigest)",
     "  trust        bundle version \(status.trustBundleVersion)",
-    "  hardened     \(status.hardened == true ? "yes" : "no; see: mesh-node harden")",
+    "  hardened     \(status.hardened == true ? "yes" : "no; see: mesh-node cluster harden")",
     "  certificates \((status.certificates ?? []).map { "\($0.kind) until \($0.notAfter)" }.joined(separator: ", "))",
     "  members      \(memberCounts(status))",
     "  requests     \(status.requests.total) total, \(status.requests.serverErrors) server errors, \(status.requests.active) active",

@@ -15,21 +15,21 @@ extension Command {
       expires.
       """,
     examples: [
-      "mesh-node kubeconfig && export KUBECONFIG=$PWD/mesh.kubeconfig",
-      "mesh-node kubeconfig --embed --lifetime 30d --user flagger --role canary --file flagger.kubeconfig",
-      "mesh-node kubeconfig --namespace shop --user kim --lifetime 30d --file kim.kubeconfig",
+      "mesh-node cluster kubeconfig && export KUBECONFIG=$PWD/mesh.kubeconfig",
+      "mesh-node cluster kubeconfig --embed --lifetime 30d --user flagger --role canary --file flagger.kubeconfig",
+      "mesh-node cluster kubeconfig --namespace shop --user kim --lifetime 30d --file kim.kubeconfig",
     ],
     subcommands: [
       Subcommand(
         "list", scope: .cluster, summary: "list the recorded kubeconfigs and the teams' namespaces",
-        examples: ["mesh-node kubeconfig list"]),
+        examples: ["mesh-node cluster kubeconfig list"]),
       Subcommand(
         "revoke", scope: .cluster, operands: "ID", summary: "revoke a kubeconfig on all nodes, and end its watches",
-        examples: ["mesh-node kubeconfig revoke ID"]),
+        examples: ["mesh-node cluster kubeconfig revoke ID"]),
       Subcommand(
         "release", scope: .cluster, operands: "NAMESPACE", summary: "take a namespace away from its team",
         discussion: "The team's kubeconfigs are revoked, and the objects in the namespace are no longer confined to it.",
-        examples: ["mesh-node kubeconfig release shop"]),
+        examples: ["mesh-node cluster kubeconfig release shop"]),
     ],
     options: [
       .value("file", short: "f", "FILE", "the file to write, or - for standard output (default: mesh.kubeconfig)"),
@@ -85,7 +85,8 @@ private func manageKubeconfigs(_ arguments: Arguments, _ client: AdminClient) th
       }
       let teams =
         list.teamNamespaces.isEmpty ? [] : ["", "Namespaces of teams: \(list.teamNamespaces.joined(separator: ", "))"]
-      return (table.isEmpty ? ["No recorded kubeconfigs. Make one with: mesh-node kubeconfig --record"] : table.lines) + teams
+      return (table.isEmpty ? ["No recorded kubeconfigs. Make one with: mesh-node cluster kubeconfig --record"] : table.lines)
+        + teams
     }
   case ("revoke", 2), ("release", 2):
     let route = arguments.operands[0] == "revoke" ? AdminAPI.revokeKubeconfig : AdminAPI.releaseNamespace
@@ -213,7 +214,7 @@ private struct Kubeconfig {
         "wrote \(path): \(access.user) as \(request.role)\(scope) at \(server)"
           + (written["expires"].map { ", until \($0)" } ?? ""),
         "use it with: export KUBECONFIG='\(file.replacing("'", with: #"'\''"#))'",
-      ] + (access.id.map { ["revoke it with: mesh-node kubeconfig revoke \($0)"] } ?? [])
+      ] + (access.id.map { ["revoke it with: mesh-node cluster kubeconfig revoke \($0)"] } ?? [])
     }
   }
 

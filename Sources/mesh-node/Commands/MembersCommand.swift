@@ -66,7 +66,7 @@ func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
   let lines = table.lines + (grants.isEmpty ? [] : [""] + grants.lines)
   let draining = members.filter { $0.posture == "draining" }.map(\.name)
   if draining.isEmpty { return lines }
-  return lines + [""] + draining.map { "to put \($0) back into service: mesh-node undrain \($0)" }
+  return lines + [""] + draining.map { "to put \($0) back into service: mesh-node node undrain \($0)" }
 }
 
 /// The line of `status`.

@@ -34,7 +34,7 @@ extension Command {
     ],
     options: [
       .value("ttl", "TIME", "how long the token is valid (default: 1h, at most 30d)"),
-      .value("uses", "N", "how many nodes may use it (default: 1)"),
+      .value("uses", "N", "how many nodes may use it (default: 1, at most 1000)"),
       .flag("worker", "admit worker nodes instead of control nodes"),
       .value("allow", "NAMESPACE[/ACCOUNT]", "with --worker: the workloads that they may run; repeatable"),
     ]
@@ -83,7 +83,7 @@ extension Command {
     discussion: """
       Replaces the node's whole list of namespaces and service accounts. mesh-node members shows the current lists.
       """,
-    examples: ["mesh-node grant w1 --allow shop --allow mail/sender"],
+    examples: ["mesh-node node grant w1 --allow shop --allow mail/sender"],
     options: [.value("allow", "NAMESPACE[/ACCOUNT]", "the workloads that it may run from now on; repeatable")]
   ) { arguments in
     guard arguments.operands.count == 1, arguments.value("allow") != nil else {
@@ -97,13 +97,13 @@ extension Command {
     "drain", .operate, scope: .node, operands: "[NODE]", summary: "take a node out of service for maintenance",
     discussion: """
       The node gets no new requests, and hands its roles and its vote to other nodes. The command returns when they have
-      moved. The node stays a member, and stays drained across restarts until you run mesh-node undrain. Without NODE, this
+      moved. The node stays a member, and stays drained across restarts until you run mesh-node node undrain. Without NODE, this
       host's node is drained. Calls to a workload's own address go on.
 
       The number of voters stays odd. So while one of three nodes is drained, only the leader votes. For a short restart, use
       mesh-node stop instead, which keeps all three votes.
       """,
-    examples: ["mesh-node drain", "mesh-node drain n2"]
+    examples: ["mesh-node node drain", "mesh-node node drain n2"]
   ) { arguments in
     try about(arguments, AdminAPI.drain)
   }
@@ -111,7 +111,7 @@ extension Command {
   static let undrain = Command(
     "undrain", .operate, scope: .node, operands: "[NODE]", summary: "put a drained node back into service",
     discussion: "Without NODE, it applies to this host's node.",
-    examples: ["mesh-node undrain", "mesh-node undrain n2"]
+    examples: ["mesh-node node undrain", "mesh-node node undrain n2"]
   ) { arguments in
     try about(arguments, AdminAPI.undrain)
   }
@@ -121,12 +121,12 @@ extension Command {
     discussion: """
       Removes the node's vote, its certificate authority and its registry entries, and rotates the gossip key. A new node can
       then take the name: with the join secret if the cluster file lists it, or else with a token. For a node that is alive,
-      use mesh-node leave.
+      use mesh-node node leave.
 
       Use --force for a compromised node. All other nodes refuse it and its workloads at once, even on open connections, and
       only a new token admits it again. For a control node, --force also revokes all join tokens and replaces the join secret.
       """,
-    examples: ["mesh-node forget n3", "mesh-node forget n3 --force"],
+    examples: ["mesh-node node forget n3", "mesh-node node forget n3 --force"],
     options: [.flag("force", "evict a compromised node, even if it is alive")]
   ) { arguments in
     guard let name = arguments.operands.first, arguments.operands.count == 1 else {
@@ -139,7 +139,7 @@ extension Command {
   static let rotateGossipKey = Command(
     "rotate-gossip-key", .security, scope: .cluster, summary: "replace the key that encrypts gossip",
     discussion: "The nodes still accept the previous key.",
-    examples: ["mesh-node rotate-gossip-key"]
+    examples: ["mesh-node cluster rotate-gossip-key"]
   ) { arguments in
     try report(AdminClient(arguments).call(AdminAPI.rotateGossipKey, timeout: .seconds(30)), arguments)
   }
@@ -151,7 +151,7 @@ extension Command {
       returns. The former secret no longer admits any node. Keep the new file with your backups, because later backups need
       it.
       """,
-    examples: ["mesh-node rotate-join-secret"]
+    examples: ["mesh-node cluster rotate-join-secret"]
   ) { arguments in
     try report(AdminClient(arguments).call(AdminAPI.rotateJoinSecret, timeout: .seconds(90)), arguments)
   }
@@ -248,11 +248,18 @@ struct TokenStart {
   }
 
   func checkIsFree(_ name: NodeName, for address: String) throws {
+    if let other = token.contactHosts.first(where: {
+      $0.name != name.string && $0.addresses.contains(AddressForm.canonical(address))
+    }) {
+      throw CommandFailure(
+        "the cluster's node \(other.name) has the address \(address) already; give this host's own with --address, "
+          + "or if \(other.name) is gone for good, run on a member: mesh-node node forget \(other.name)")
+    }
     if let taken = token.address(of: name), taken != AddressForm.canonical(address) {
       throw CommandFailure(
         """
         the cluster has a node \(name) already, at \(taken); choose another name, or, when that one is gone for good, \
-        let the cluster forget it and join with a new token: mesh-node forget \(name)
+        let the cluster forget it and join with a new token: mesh-node node forget \(name)
         """)
     }
   }
@@ -260,10 +267,14 @@ struct TokenStart {
   /// A token lets nobody into another cluster than its own, and a folder has the file of one node.
   func check(_ file: ClusterFile, name: String?) throws {
     guard file.cluster == token.cluster, file.trustDomain == token.trustDomain else {
+      let advice =
+        file.path == InstalledNode.clusterFile
+        ? "to move this host, run mesh-node node leave, and then move that file and the contents of \(InstalledNode.stateDirectory) away"
+        : "join in an empty folder, or name another file with --config"
       throw CommandFailure(
         """
         the token is for cluster '\(token.cluster)' with trust domain \(token.trustDomain), and \(file.path) is of cluster \
-        '\(file.cluster)' with \(file.trustDomain); join in an empty folder, or name another file with --config
+        '\(file.cluster)' with \(file.trustDomain); \(advice)
         """)
     }
     guard let name, file.hasJoined, !file.nodes.contains(where: { $0.name.string == name }) else { return }

@@ -8,12 +8,12 @@ import Primitives
 
 extension Command {
   static let initialize = Command(
-    "init", .run, scope: .node, summary: "create the join secret that all hosts of a cluster share",
+    "init", .run, scope: .stoppedNode, summary: "create the join secret that all hosts of a cluster share",
     discussion: """
       Writes 32 random bytes, in hexadecimal, to the joinSecretFile of the cluster file. Only the owner can read it. Run this
       on one host, and copy the file to the others. The cluster refuses a node that does not know the secret.
       """,
-    examples: ["mesh-node init"]
+    examples: ["mesh-node cluster init"]
   ) { arguments in
     let file = try ClusterFile.load(arguments)
     guard !file.hasJoined else {
@@ -36,12 +36,12 @@ extension Command {
   }
 
   static let start = Command(
-    "start", .run, scope: .node, summary: "run one node in the foreground",
+    "start", .run, scope: .stoppedNode, summary: "run one node in the foreground",
     discussion: """
       The node keeps its identity and state in its data directory. Never delete files there to repair it.
 
       Ctrl-C, SIGTERM and mesh-node stop shut it down: it withdraws its workloads, lets running requests finish and tells the
-      other nodes. After mesh-node leave, this command exits with code 3 until you give --rejoin.
+      other nodes. After mesh-node node leave, this command exits with code 3 until you give --rejoin.
       """,
     examples: ["mesh-node start", "mesh-node start --token @token --node n4 --address 10.0.0.4"],
     options: [
@@ -78,6 +78,8 @@ extension Command {
     try joining?.writeClusterFile(arguments)
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
+    // A refusal would keep a node down whose unit still has the options of its first start.
+    if let conflict = NodeOptions(arguments).conflict(with: node, in: file) { Terminal.warn(conflict) }
     let cores = UInt64(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
     let drain = try arguments.duration("drain")
     let threadsOption = arguments.value("threads") == nil ? "workers" : "threads"
@@ -103,6 +105,9 @@ extension Command {
       // systemd counts a service that ends before it was ready as failed, whatever its exit code.
       ServiceManager.notify("READY=1")
       return .departed
+    } catch {
+      guard let advice = file.adviceOnOwner(of: node) else { throw error }
+      throw CommandFailure("\(error)\n\(advice)")
     }
     return .done
   }
@@ -111,12 +116,12 @@ extension Command {
     "leave", .operate, scope: .node, summary: "remove this host's node from the cluster permanently",
     discussion: """
       The node withdraws its workloads, hands its roles and its vote to other nodes, and stops. It is no longer a member, and
-      does not start again unless you run mesh-node start --rejoin. If it will never return, also run mesh-node forget NODE on
+      does not start again unless you run mesh-node start --rejoin. If it will never return, also run mesh-node node forget NODE on
       another host.
 
       In a terminal, the command asks for confirmation. To shut a node down for a while, use mesh-node stop instead.
       """,
-    examples: ["sudo mesh-node leave", "sudo mesh-node leave --yes"],
+    examples: ["sudo mesh-node node leave", "sudo mesh-node node leave --yes"],
     options: [.flag("yes", "do not ask for confirmation")]
   ) { arguments in
     let client = try AdminClient(arguments)

@@ -9,6 +9,8 @@ extension Command {
     discussion: """
       YAML and JSON output include metadata.resourceVersion. If you apply it again after someone else has changed the object,
       it is refused. With --watch, each line begins with ADDED, MODIFIED or DELETED.
+
+      get pods lists the workloads, and get nodes the members.
       """,
     examples: [
       "mesh-node get -A",
@@ -30,7 +32,7 @@ extension Command {
     let client = try AdminClient(arguments)
     if arguments.flag("watch") { return try watch(query, client) }
     let objects = try query.objects(client)
-    if !objects.isEmpty || query.names.isEmpty { try query.show(objects) }
+    if !objects.isEmpty || query.names.isEmpty { try query.show(objects, asking: client) }
     try query.checkAllThere(objects)
     return .done
   }
@@ -53,7 +55,7 @@ extension Command {
       Prints YAML, or a List with -o json. The values of Secrets are never printed, so the output applies only to a cluster
       that still has them. For another cluster, use --without-secrets and create the Secrets again, or use backup and restore.
       """,
-    examples: ["mesh-node export > mesh.yaml", "mesh-node export -n shop --without-secrets"],
+    examples: ["mesh-node cluster export > mesh.yaml", "mesh-node cluster export -n shop --without-secrets"],
     options: namespaceFilterOptions + [.flag("without-secrets", "leave out Secrets")]
   ) { arguments in
     let namespace = arguments.namespaceFilter.map { "&namespace=\(queryEscaped($0))" } ?? ""
@@ -116,45 +118,5 @@ extension Command {
       timeoutMilliseconds: Int(timeout.inMilliseconds))
     let report = try AdminClient(arguments).call(AdminAPI.rollback, request, timeout: timeout + .seconds(5))
     return try conclude(report, as: arguments.format, dryRun: request.dryRun, waited: request.wait)
-  }
-
-  static let describe = Command(
-    "describe", .inspect, scope: .cluster, operands: "service SERVICE | workload WORKLOAD | authorizationpolicy NAME",
-    summary: "summarize a service, a workload or a policy",
-    discussion: """
-      For a service or a workload, shows its endpoints and the configuration that applies to it. For an AuthorizationPolicy,
-      shows what it does.
-      """,
-    examples: ["mesh-node describe service reviews", "mesh-node describe workload reviews-v2"],
-    options: [namespaceOption]
-  ) { arguments in
-    let (kind, name) = try described(arguments.operands)
-    let namespace = arguments.value("namespace") ?? "default"
-    let query = zip(["kind", "name", "namespace"], [kind, name, namespace]).map { "\($0)=\(queryEscaped($1))" }
-    let answer = try AdminClient(arguments).call(AdminAPI.describe, query: query.joined(separator: "&"))
-    try show(answer, as: arguments.format) { description in
-      description.sections.flatMap { section in
-        [Terminal.styled(Terminal.clean(section.title), .bold)] + section.lines.map { "  " + Terminal.clean($0) }
-      }
-    }
-    return .done
-  }
-
-  /// `service reviews`, `svc/reviews`, `deploy/reviews-v1`.
-  private static func described(_ operands: [String]) throws(UsageError) -> (kind: String, name: String) {
-    let words = operands.count == 1 ? operands[0].split(separator: "/", maxSplits: 1).map(String.init) : operands
-    guard words.count == 2 else {
-      throw UsageError("specify what to describe: service NAME, workload NAME, or authorizationpolicy NAME")
-    }
-    switch words[0].lowercased() {
-    case "service", "services", "svc": return ("service", words[1])
-    case "workload", "workloads", "pod", "pods", "po", "deployment", "deployments", "deploy": return ("workload", words[1])
-    case let kind where ObjectKind(named: kind) == .authorizationPolicy: return ("authorizationpolicy", words[1])
-    default:
-      try Hints.check(kinds: words[0])
-      throw UsageError(
-        "only services, workloads and AuthorizationPolicies can be described; the object itself is shown by: mesh-node get \(words[0]) \(words[1]) -o yaml"
-      )
-    }
   }
 }

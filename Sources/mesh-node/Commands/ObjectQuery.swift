@@ -27,8 +27,8 @@ struct ObjectQuery {
     }
   }
 
-  /// Two kinds are called Gateway, and the plain word means Istio's.
-  private let isOfIstioGateways: Bool
+  /// nil where several kinds are asked for.
+  private let onlyKind: ObjectKind?
 
   init(_ arguments: Arguments) throws {
     let operands = arguments.operands
@@ -53,7 +53,8 @@ struct ObjectQuery {
     }
     self.format = format
     selector = try arguments.value("selector").map { text throws(UsageError) in try LabelQuery(text) }
-    isOfIstioGateways = kind.flatMap(ObjectKind.init(named:)) == .gateway
+    let kinds = Set((kind ?? "").split(separator: ",").map { ObjectKind(named: String($0)) })
+    onlyKind = kinds.count == 1 ? kinds.first ?? nil : nil
     let namespace = arguments.flag("all-namespaces") ? nil : arguments.value("namespace") ?? "default"
     place = namespace.map { "namespace \($0)" } ?? Self.anywhere
     let consistent = arguments.flag("consistent") ? "true" : nil
@@ -63,8 +64,10 @@ struct ObjectQuery {
       case _ where arguments.command == Command.edit.name: .yaml
       case .yaml: .yaml
       case .json: .json
+      case .name: .row
+      case _ where kinds.count == 1 && !arguments.flag("watch"): .columns
       case .wide: .wide
-      case .table, .name: .row
+      case .table: .row
       }
     let pairs = [
       ("kind", kind), ("name", name), ("namespace", namespace), ("consistent", consistent), ("form", form.rawValue),
@@ -93,21 +96,23 @@ struct ObjectQuery {
 
   // MARK: Showing
 
-  func show(_ objects: [StoredObjectInfo]) throws {
+  func show(_ objects: [StoredObjectInfo], asking client: AdminClient) throws {
     switch format {
     case .table, .wide:
       if objects.isEmpty {
         let labelled = selector == nil ? "" : " with these labels"
         let advice = [
           place == Self.anywhere ? nil : "Look everywhere with -A.",
-          isOfIstioGateways ? "Those of the Gateway API are listed by: mesh-node get gtw." : nil,
+          onlyKind == .gateway ? "Those of the Gateway API are listed by: mesh-node get gtw." : nil,
           selector == nil ? "Create some with: mesh-node apply -f FILE" : nil,
         ]
         return Terminal.line(
           (["No objects\(labelled) found in \(place)."] + advice.compactMap(\.self)).joined(separator: " "))
       }
-      var table = Table(columns: heads)
-      for object in objects { table.row(cells(object)) }
+      let gateways = onlyKind == .gateway ? try client.call(AdminAPI.gateways) : []
+      let columns = onlyKind.map { ObjectColumns.columns(of: objects, $0, gateways: gateways) } ?? []
+      var table = Table(columns: heads(with: columns.map(\.head)))
+      for (row, object) in objects.enumerated() { table.row(cells(object, with: columns.map { $0.cells[row] })) }
       Terminal.write(table.lines.joined(separator: "\n") + "\n")
     case .name: for object in objects { Terminal.line(Terminal.clean(object.resourceName)) }
     case .yaml: Terminal.write(objects.map(\.versionedYAML).joined(separator: "---\n"))
@@ -121,7 +126,7 @@ struct ObjectQuery {
   func show(_ type: ObjectEvent.Kind, _ object: StoredObjectInfo, isFirst: Bool) {
     switch format {
     case .table, .wide:
-      if isFirst { Terminal.line(Self.line(["EVENT"] + heads)) }
+      if isFirst { Terminal.line(Self.line(["EVENT"] + heads())) }
       Terminal.line(Self.line([type.rawValue] + cells(object).map { $0.isEmpty ? "-" : Terminal.clean($0) }))
     case .name: Terminal.line("\(type.rawValue) \(Terminal.clean(object.resourceName))")
     case .yaml: Terminal.write("\(isFirst ? "" : "---\n")# \(type.rawValue)\n\(object.versionedYAML)")
@@ -130,18 +135,18 @@ struct ObjectQuery {
   }
 
   private static let anywhere = "any namespace"
-  private var heads: [String] {
-    let short = ["KIND", "NAMESPACE", "NAME", "VERSION", "ENFORCED"]
+
+  private func heads(with ofKind: [String] = []) -> [String] {
+    let short = ["KIND", "NAMESPACE", "NAME"] + ofKind + ["VERSION", "ENFORCED"]
     return short + (format == .wide ? ["CREATED", "API VERSION", "ADDRESSES"] : [])
       + (format == .wide || showsLabels ? ["LABELS"] : [])
   }
   /// Later rows are unknown, so the columns of a watch have at least these widths.
   private static let widths = [10, 22, 16, 28, 9, 10, 9, 34, 16]
 
-  private func cells(_ object: StoredObjectInfo) -> [String] {
-    let short = [
-      object.kind, object.namespace, object.name, "\(object.resourceVersion)", object.enforced ? "yes" : "no",
-    ]
+  private func cells(_ object: StoredObjectInfo, with ofKind: [String] = []) -> [String] {
+    let short =
+      [object.kind, object.namespace, object.name] + ofKind + ["\(object.resourceVersion)", object.enforced ? "yes" : "no"]
     guard format == .wide || showsLabels else { return short }
     let labels = object.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
     let addresses = object.addresses?.joined(separator: ",") ?? ""

@@ -4,7 +4,7 @@ import Primitives
 extension Command {
   static let policy = Command(
     "policy", .security, scope: .cluster, operands: "SUBCOMMAND",
-    summary: "generate or test policies using the recorded calls, or lift them",
+    summary: "allow callers, or suggest, test and lift policies",
     discussion: "Every node records who calls its workloads, with which method and path.",
     subcommands: [
       Subcommand(
@@ -21,7 +21,7 @@ extension Command {
           Every workload admits every caller afterwards. Policies that select only gateways stay. If a policy guards both
           workloads and a gateway, the command refuses. mesh-node rollback undoes it.
           """,
-        examples: ["mesh-node policy lift --dry-run"], options: ["namespace", "dry-run", "force"]),
+        examples: ["mesh-node policy lift --dry-run"], options: ["namespace", "all-namespaces", "dry-run", "force"]),
     ],
     options: [
       .value("filename", short: "f", "PATH", "a file, a folder, or - for standard input; repeatable", values: .files),
@@ -29,7 +29,7 @@ extension Command {
         "namespace", short: "n", "NAMESPACE",
         "suggest and lift: only this namespace; check: the default for objects that specify none"),
       .flag("force", "lift: also delete the policies that guard both workloads and a gateway"),
-      .flag("all-namespaces", short: "A", "suggest policies for all namespaces, which is the default"),
+      .flag("all-namespaces", short: "A", "suggest and lift: all namespaces, which is the default"),
       .flag("dry-run", "suggest: mark the policies with istio.io/dry-run, so that they refuse nothing; lift: change nothing"),
       .value(
         "detail", "LEVEL", "how specific the rules are: path, method or caller (default: path)",
@@ -43,14 +43,11 @@ extension Command {
     case "lift": return try PolicyLift(arguments: arguments).run()
     case let other:
       let said = other.map { "'\($0)' is no subcommand; " } ?? ""
-      throw UsageError("\(said)expected policy suggest, policy check or policy lift")
+      throw UsageError("\(said)expected policy allow, policy suggest, policy check or policy lift")
     }
   }
 
   private static func suggestPolicies(_ arguments: Arguments) throws -> ExitStatus {
-    guard arguments.value("filename") == nil else {
-      throw UsageError("'policy suggest' reads no file; did you mean 'policy check'?")
-    }
     let parameters = [("namespace", arguments.namespaceFilter), ("detail", arguments.value("detail"))]
     var query = parameters.compactMap { name, value in value.map { "\(name)=\(queryEscaped($0))" } }
     if arguments.flag("dry-run") { query.append("dryRun=true") }

@@ -6,7 +6,7 @@ import Primitives
 /// Restore, and the way out when a majority of the voters is lost.
 extension Command {
   static let restore = Command(
-    "restore", .operate, scope: .node, operands: "FILE", summary: "create a new cluster from a backup",
+    "restore", .operate, scope: .stoppedNode, operands: "FILE", summary: "create a new cluster from a backup",
     discussion: """
       Run it for the first node, before that node starts and while its data directory is empty. The cluster file must give the
       cluster a new name, so that no old node joins by mistake. Then start this node, and the others with empty data
@@ -15,7 +15,7 @@ extension Command {
       The configuration, its history and the addresses of services are restored. The nodes create new authorities, gossip keys
       and roles, and old tokens no longer work. With the package, use mesh-node bootstrap --restore FILE instead.
       """,
-    examples: ["mesh-node restore mesh.backup"],
+    examples: ["mesh-node cluster restore mesh.backup"],
     options: [.value("former-secret", "FILE", "the old cluster's join secret, if the new cluster has a different one")]
   ) { arguments in
     guard arguments.operands.count == 1 else { throw UsageError("specify the file: restore FILE") }
@@ -30,7 +30,7 @@ extension Command {
   }
 
   static let recoverQuorum = Command(
-    "recover-quorum", .operate, scope: .node, summary: "recover after a majority of the voters is lost for good",
+    "recover-quorum", .operate, scope: .stoppedNode, summary: "recover after a majority of the voters is lost for good",
     discussion: """
       This is the last resort. Stop one control node that has survived, leave the others running, and run it there. It asks
       them for their states and takes the newest. Without --yes, it shows what it would keep and changes nothing.
@@ -39,7 +39,7 @@ extension Command {
       answer, and refuses their data directories. Changes that no surviving control node has are lost.
       Uncommitted changes in this node's Raft log take effect.
       """,
-    examples: ["sudo mesh-node recover-quorum", "sudo mesh-node recover-quorum --yes"],
+    examples: ["sudo mesh-node cluster recover-quorum", "sudo mesh-node cluster recover-quorum --yes"],
     options: [.flag("yes", "make this node the only voter")]
   ) { arguments in
     let file = try ClusterFile.load(arguments)
@@ -61,7 +61,8 @@ extension Command {
       if result.isOnlyVoter {
         lines.append("\(result.node) is the only voter now; next: mesh-node start --node \(result.node)")
       } else {
-        lines.append("nothing was changed; to make it the only voter: mesh-node recover-quorum --node \(result.node) --yes")
+        lines.append(
+          "nothing was changed; to make it the only voter: mesh-node cluster recover-quorum --node \(result.node) --yes")
       }
       return lines
     }

@@ -17,7 +17,7 @@ extension Command {
       After a security fix, use --drain to end all earlier processes and their connections. Under systemd, use: systemctl reload
       mesh-node
       """,
-    examples: ["mesh-node reload", "mesh-node reload --drain 10m --dry-run"],
+    examples: ["mesh-node node reload", "mesh-node node reload --drain 10m --dry-run"],
     options: [
       .value("drain", "TIME", "end the connections of all earlier processes after this time (default: never)"),
       .flag("dry-run", "only say whose connections the reload would cut"),

@@ -19,7 +19,8 @@ extension Command {
           "min-workloads", "force", "detailed-exit-code",
         ]),
       Subcommand(
-        "status", scope: .cluster, operands: "[SERVICE]", summary: "show the latest release of one service or of all",
+        "status", scope: .cluster, operands: "[SERVICE]", isDefault: true,
+        summary: "show the latest release of one service or of all",
         discussion: """
           With --wait, the exit code is 0 after a promotion and 1 after a rollback. It is also 0 for a failed release if the
           Service has since been set back to the promoted version.
@@ -56,12 +57,9 @@ extension Command {
   ) { arguments in
     let verb = arguments.operands.first ?? "status"
     let names = Array(arguments.operands.dropFirst())
-    guard let allowed = rollout.subcommand(in: [verb])?.options, names.count == 1 || names.isEmpty && verb == "status" else {
+    guard rollout.subcommand(in: [verb]) != nil, names.count == 1 || names.isEmpty && verb == "status" else {
       throw UsageError(
         "expected rollout start SERVICE --to VERSION, status [SERVICE], promote SERVICE, abort SERVICE or undo SERVICE")
-    }
-    for option in rollout.options.map(\.name) where !allowed.contains(option) {
-      if arguments.flag(option) || arguments.value(option) != nil { throw UsageError("rollout \(verb) has no --\(option)") }
     }
     // kubectl's habit: `rollout status deployment/reviews`.
     if let name = names.first, (try? DNSLabel(name)) == nil {

@@ -102,7 +102,12 @@ extension Command {
       "mesh-node run --service ratings --port 9080 --forward 3306=mysqldb:3306 -- ./ratings",
       "mesh-node run --service orders --port 8080 --port grpc=9090 --port http-admin=9091 -- ./orders",
     ],
-    options: runOptions.flatMap(\.self), formats: []
+    options: runOptions.flatMap(\.self),
+    everydayOptions: [
+      "service", "version", "namespace", "service-account", "port", "address", "service-port", "protocol", "health-path",
+      "user",
+    ],
+    formats: []
   ) { arguments in
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)

@@ -33,7 +33,7 @@ extension Command {
     ],
     options: [
       .value("address", "ADDRESS", "the address at which other nodes reach this host"),
-      .flag("hardened", "harden the cluster from its first start; see mesh-node harden"),
+      .flag("hardened", "harden the cluster from its first start; see mesh-node cluster harden"),
       .value("restore", "FILE", "start from this backup; - reads it from standard input"),
       .value("former-secret", "FILE", "with --restore: the old cluster's join secret, which decrypts the backup's Secrets"),
       .flag("without-secrets", "with --restore: continue even if the Secrets cannot be decrypted"),
@@ -91,6 +91,8 @@ extension Command {
 
       TOKEN is the output of mesh-node token create on a member. Write @FILE to read it from a file, or - to read it from
       standard input. With a token from mesh-node site invite --guest, the host becomes a guest of that site instead.
+
+      You can repeat the command. It leaves a healthy member as it is, and refuses options that differ from its file.
       """,
     examples: ["sudo mesh-node join @token", "sudo mesh-node join @token --locality eu/zone-b --gateway"],
     options: [.value("address", "ADDRESS", "this host's address (default: the one that the members see and reach)")]
@@ -105,7 +107,15 @@ extension Command {
     let service = try SystemService(arguments)
     var text: String?
     if fileExists(InstalledNode.clusterFile) {
-      try joining.check(ClusterFile(readingFile: InstalledNode.clusterFile), name: arguments.value("node"))
+      let file = try ClusterFile(readingFile: InstalledNode.clusterFile)
+      try joining.check(file, name: nil)
+      try NodeOptions(arguments).requireAgreement(with: file)
+      if let status = SystemService.statusOfHealthyMember(file) {
+        try show(status, as: arguments.format) {
+          ["node \($0.node) at \($0.address) is already a member of the cluster \($0.cluster); the token was not used"]
+        }
+        return .done
+      }
     } else {
       let name = try nodeName(arguments)
       let second = arguments.value("second-address")

@@ -11,10 +11,10 @@ extension Command {
       Sends the node SIGTERM and waits until its process has ended. The node withdraws its workloads, lets running requests
       finish and tells the other nodes. It keeps its data and its vote, so it can simply be started again. If the node is already
       shutting down, a second signal ends it at once. Its applications keep running, cut off from other hosts; mesh-node
-      maintenance begin stops them first.
+      node maintenance begin stops them first.
 
       If systemd runs the node, this command stops its unit instead, so that systemd does not restart it. To remove a node from
-      the cluster, use mesh-node leave.
+      the cluster, use mesh-node node leave.
       """,
     examples: ["sudo mesh-node stop"],
     options: [.value("timeout", "TIME", "how long to wait for the node to end (default: 2m)")]

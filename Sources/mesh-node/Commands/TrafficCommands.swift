@@ -32,7 +32,7 @@ extension Command {
       Lists the calls of the last 15 minutes, as the callers' nodes saw them. Each row has the current request rate, failures
       and latency, and says whether mutual TLS is used. Callers without an identity appear as outside/unknown.
       """,
-    examples: ["mesh-node edges", "mesh-node edges reviews"],
+    examples: ["mesh-node top edges", "mesh-node top edges reviews"],
     options: namespaceFilterOptions
   ) { arguments in
     let wanted = try TrafficSelection(arguments)

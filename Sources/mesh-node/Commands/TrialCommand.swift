@@ -39,9 +39,9 @@ extension Command {
       let trial = arguments.flag("wait") ? try await TrialFollower(client: client, format: format).follow(last) : last
       try show(trial, as: format) { [$0.titleLine] + $0.outcomeLines }
       return arguments.flag("wait") && trial.revision == nil ? .failed : .done
-    case ["list"] where !arguments.flag("wait"):
+    case ["list"]:
       try show(client.call(AdminAPI.trials), as: format) { $0.isEmpty ? ["No trials yet."] : trialLines($0) }
-    case ["abort"] where !arguments.flag("wait"):
+    case ["abort"]:
       try show(client.call(AdminAPI.abortTrial, timeout: .seconds(15)), as: format) { $0.outcomeLines }
     default: throw UsageError("expected trial status [--wait], trial list or trial abort")
     }

@@ -72,9 +72,15 @@ struct Completer {
       let own = line.command?.options.filter { subcommand?.options.contains($0.name) ?? true } ?? []
       return Candidates(words: (own + commonOptions).map { Candidates.Word(text: "--\($0.name)", help: $0.help) })
     }
-    if let command = line.command { return Self.operands(of: command, after: line.operands) }
-    guard line.operands.isEmpty || line.operands == ["help"] else { return Candidates() }
-    return Candidates(words: commands.map { Candidates.Word(text: $0.name, help: $0.summary) })
+    let typed = line.command.map { [$0.path] + line.operands } ?? Array(line.operands.drop { $0 == "help" })
+    guard !typed.isEmpty else {
+      let rows = CommandTree.topLevel.map { ($0.name, $0.summary) } + CommandTree.parents.map { ($0.name, $0.summary) }
+      return Candidates(words: rows.map { Candidates.Word(text: $0, help: $1) })
+    }
+    var candidates = line.command.map { Self.operands(of: $0, after: line.operands) } ?? Candidates()
+    let children = CommandTree.children(of: typed.joined(separator: " "))
+    candidates.words += children.map { Candidates.Word(text: $0.lastWord, help: $0.summary) }
+    return candidates
   }
 
   /// Reads the usage line: ` | ` separates its forms and `|` the choices of one operand; `...` repeats an operand. A choice in
@@ -93,7 +99,7 @@ struct Completer {
       guard fits, typed.count < positions.count else { continue }
       choices.formUnion(positions[typed.count])
       // After a kind, NAME is an object of that kind.
-      if positions[typed.count] == ["NAME"], let kind = typed.first, form.hasPrefix("KIND") || command.name == "describe" {
+      if positions[typed.count] == ["NAME"], let kind = typed.first, form.hasPrefix("KIND") {
         candidates.names.append(.objects(kind: kind))
       }
     }
@@ -114,6 +120,8 @@ struct Completer {
 /// An unfinished command line. Unlike `Arguments` it passes over mistakes.
 private struct TypedLine {
   private let commands: [Command]
+  /// The words that are no options.
+  private var spelling: [String] = []
   private(set) var command: Command?
   private(set) var operands: [String] = []
   private(set) var optionAwaitingValue: CommandOption?
@@ -135,11 +143,19 @@ private struct TypedLine {
         let parts = word.split(separator: "=", maxSplits: 1).map(String.init)
         guard let option = option(spelled: parts[0]), option.placeholder != nil else { continue }
         if parts.count == 2 { values[option.name] = parts[1] } else { optionAwaitingValue = option }
-      } else if command == nil, operands.isEmpty, let named = commands.named(word) {
-        command = named
       } else {
-        operands.append(word)
+        add(word)
       }
+    }
+  }
+
+  private mutating func add(_ word: String) {
+    spelling.append(word)
+    if let named = CommandTree.command(spelled: spelling.joined(separator: " ")) {
+      command = named.command
+      operands = named.implied.filter { !$0.hasPrefix("-") }
+    } else {
+      operands.append(word)
     }
   }
 

@@ -29,7 +29,9 @@ enum LiveNames: Sendable {
   /// - Parameter options: the values on the command line so far, by the name of their option.
   func fetch(given options: [String: String]) -> [String] {
     let words = ["config", "node"].compactMap { name in options[name].map { "--\(name)=\($0)" } }
-    guard let arguments = try? Arguments(words, for: .status), let file = try? ClusterFile.load(arguments) else { return [] }
+    guard let arguments = try? Arguments(words, for: .status),
+      let file = try? ClusterFile(readingFile: arguments.namedFile ?? ClusterFileChoice.choose(for: .cluster).path)
+    else { return [] }
     if case .nodesOfFile = self { return file.nodes.map(\.name.string) }
     guard let own = try? file.chosenNode(arguments) else { return [] }
     let sockets = (arguments.namedNode == nil ? file.nodes : [own]).map { AdminSocket(of: $0, in: file) }

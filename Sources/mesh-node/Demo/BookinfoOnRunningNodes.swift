@@ -93,15 +93,16 @@ struct BookinfoOnRunningNodes {
             + "receive a share of its requests; run the demo on another cluster")
       }
       if workload.health == "healthy", nodes.contains(where: { $0.name.string == workload.node }) {
-        throw CommandFailure("Bookinfo runs on node \(workload.node) already; see: mesh-node workloads")
+        throw CommandFailure("Bookinfo runs on node \(workload.node) already; see: mesh-node workload list")
       }
     }
   }
 
   /// Creates the missing objects. A gateway that cannot open a port is not ready for any of its hosts, so that change is undone.
   private func configure(_ objects: [MeshObject], _ gateway: DemoGateway, on port: UInt16, _ client: AdminClient) throws {
-    let stored = Set(try client.objects("namespace=default&form=row").map { [$0.objectKind?.rawValue, $0.name] })
-    let missing = objects.filter { !stored.contains([$0.key.kind.rawValue, $0.key.name]) }
+    let stored = Set(
+      try client.objects("namespace=default&form=row").map { [$0.objectKind?.rawValue, DemoGateway.presentName($0.name)] })
+    let missing = objects.filter { !stored.contains([$0.key.kind.rawValue, DemoGateway.presentName($0.key.name)]) }
     let sources = missing.map { DemoGateway.source(of: $0, port: port) }
     let created = sources.isEmpty ? nil : try client.apply(sources)
     guard let closed = try (created?.unopened ?? gateway.move(to: port)?.unopened)?.first else {

@@ -31,7 +31,7 @@ enum DemoFiles {
   /// The cluster file that the arguments name. Where nobody names one and none is there, it is written with Bookinfo's configuration.
   static func load(_ arguments: Arguments) throws -> ClusterFile {
     // Never the file of an installed node.
-    let path = ClusterFile.path(arguments, default: ClusterFile.standardPath)
+    let path = arguments.namedFile ?? ClusterFile.standardPath
     if path == ClusterFile.standardPath, !fileExists(path) {
       try write(in: ".", network: "127.0.0")
       Terminal.line(

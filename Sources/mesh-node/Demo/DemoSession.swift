@@ -143,7 +143,7 @@ final class DemoSession {
     do {
       let edited = try client.apply(ConfigSources.read([folder]), isDryRun: true).changes.contains { change in
         [.created, .configured].contains(change.knownAction)
-          && (change.name != DemoGateway.name || demo.plan.gatewayPort == demo.plan.writtenPort)
+          && (DemoGateway.presentName(change.name) != DemoGateway.name || demo.plan.gatewayPort == demo.plan.writtenPort)
       }
       return edited ? "\(folder) differs from the configuration in force; to use the files, run: \(command)" : nil
     } catch { return "\(folder) cannot be applied as it is; to see why, run: \(command)" }

@@ -139,7 +139,7 @@ struct SitesDemo {
     }
     let advice: [String] = [
       "Its details come from west. Kill reviews-v2, and west's red stars take over, with ratings from east.",
-      "Look with: mesh-node sites --config \(east.plan.file.path), or with top or dashboard",
+      "Look with: mesh-node site list --config \(east.plan.file.path), or with top or dashboard",
     ]
     for line in [table.lines, pages + advice, []].joined(separator: [""]) { Terminal.line(line) }
   }

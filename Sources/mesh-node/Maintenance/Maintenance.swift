@@ -15,7 +15,7 @@ struct Maintenance {
 
   static var hasBegun: Bool { recordPaths.contains(where: fileExists) }
 
-  static var startCommand: String { hasBegun ? "sudo mesh-node maintenance end" : "sudo systemctl start mesh-node" }
+  static var startCommand: String { hasBegun ? "sudo mesh-node node maintenance end" : "sudo systemctl start mesh-node" }
 
   private var recorded: [AttachedUnit] {
     Set(Self.recordPaths.flatMap { HostFile.lines($0) ?? [] }).sorted().compactMap { try? AttachedUnit(String($0)) }
@@ -38,7 +38,7 @@ struct Maintenance {
     Terminal.errorLine("stopping node \(client.node) …")
     try Systemctl.run("stop", InstalledNode.unit)
     return
-      "node \(client.node) and its attached units are stopped, also after a reboot; to bring them back: mesh-node maintenance end"
+      "node \(client.node) and its attached units are stopped, also after a reboot; to bring them back: mesh-node node maintenance end"
   }
 
   func end() async throws -> String {

@@ -15,10 +15,10 @@ extension Command {
       Subcommand(
         "begin", scope: .node, summary: "stop the attached units, then the node",
         discussion: "It refuses while containers or other workloads run on this node, or if the mesh would lose its quorum.",
-        examples: ["sudo mesh-node maintenance begin"], options: ["force"]),
+        examples: ["sudo mesh-node node maintenance begin"], options: ["force"]),
       Subcommand(
         "end", scope: .node, summary: "start the node, then the units that ran before, and wait until they are healthy",
-        examples: ["sudo mesh-node maintenance end"], options: ["timeout"]),
+        examples: ["sudo mesh-node node maintenance end"], options: ["timeout"]),
     ],
     options: [
       .flag("force", "begin although other workloads run, or the mesh loses its quorum"),
@@ -29,7 +29,7 @@ extension Command {
       throw UsageError("expected maintenance begin or maintenance end")
     }
     guard geteuid() == 0 else {
-      throw CommandFailure("only root can do this: sudo mesh-node maintenance \(arguments.operands[0])")
+      throw CommandFailure("only root can do this: sudo mesh-node node maintenance \(arguments.operands[0])")
     }
     guard Systemctl.isRunning, try ClusterFile.load(arguments).path == InstalledNode.clusterFile else {
       throw CommandFailure("systemd does not run this node; stop its applications, then run mesh-node stop")

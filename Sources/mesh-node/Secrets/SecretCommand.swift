@@ -46,11 +46,8 @@ extension Command {
   ) { arguments in try await createSecret(arguments) }
 
   private static func createSecret(_ arguments: Arguments) async throws -> ExitStatus {
-    guard let subcommand = arguments.subcommand, arguments.operands.count == 3 else {
+    guard arguments.subcommand != nil, arguments.operands.count == 3 else {
       throw UsageError("expected secret create tls NAME or secret create generic NAME; to list Secrets: mesh-node get secrets")
-    }
-    for option in secret.options where arguments.value(option.name) != nil && !subcommand.options.contains(option.name) {
-      throw UsageError("'secret \(subcommand.name)' has no option --\(option.name)")
     }
     let name = arguments.operands[2]
     let namespace = arguments.value("namespace") ?? "default"

@@ -41,12 +41,15 @@ struct GuestStart {
   func install(_ arguments: Arguments) async throws -> ExitStatus {
     let service = try SystemService(arguments)
     let text: String? = try clusterFile(at: InstalledNode.clusterFile, arguments, isInstalled: true)
-    let status: NodeStatus = try await service.setUp(clusterFile: text) { $0.ready }.status
+    let present = text == nil ? try ClusterFile(readingFile: InstalledNode.clusterFile) : nil
+    if let present { try NodeOptions(arguments).requireAgreement(with: present) }
+    var status = present.flatMap(SystemService.statusOfHealthyMember)
+    if status == nil { status = try await service.setUp(clusterFile: text) { $0.ready }.status }
     let file = try ClusterFile(readingFile: InstalledNode.clusterFile)
     _ = try AdminClient(of: file.nodeOfThisHost, in: file).call(
       AdminAPI.joinSite, SiteJoinRequest(token: token.text), timeout: .seconds(90))
     try show(status, as: arguments.format) { _ in
-      ["this host is a guest of \(token.host), with the trust domain \(token.guestDomain); see: mesh-node sites"]
+      ["this host is a guest of \(token.host), with the trust domain \(token.guestDomain); see: mesh-node site list"]
     }
     return .done
   }

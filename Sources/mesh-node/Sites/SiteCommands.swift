@@ -10,9 +10,6 @@ extension Command {
       """,
     subcommands: [
       Subcommand(
-        "list", scope: .cluster, summary: "list the other sites, as mesh-node sites does",
-        examples: ["mesh-node site list"]),
-      Subcommand(
         "invite", scope: .cluster, operands: "NAME", summary: "create a single-use token for another cluster",
         discussion: """
           NAME is the name of the other cluster. This site needs a node with "border": "HOST:PORT" in its cluster file.
@@ -47,15 +44,14 @@ extension Command {
         "may-export", "NAMESPACE/SERVICE", "with --guest: a service of the guest that this site may call; repeatable"),
     ]
   ) { arguments in
-    if arguments.operands == ["list"] { return try await sites.run(arguments) }
     let usage = UsageError(
       "expected site list, invite NAME, join TOKEN, dial NAME HOST:PORT, remove NAME or domain NAME")
     guard arguments.operands.count == (arguments.operands.first == "dial" ? 3 : 2) else { throw usage }
     let verb = arguments.operands[0]
     let operand = arguments.operands[1]
-    guard verb == "invite" || !arguments.flag("guest") && arguments.value("ttl") == nil,
-      arguments.flag("guest") || arguments.value("may-export") == nil
-    else { throw UsageError("--ttl and --guest go with site invite, and --may-export with --guest") }
+    guard arguments.flag("guest") || arguments.value("may-export") == nil else {
+      throw UsageError("--may-export goes with --guest")
+    }
     let reply: AdminAPI.Reply
     switch verb {
     case "invite": return try invite(operand, arguments)
@@ -97,7 +93,7 @@ extension Command {
       Shows each site's state, its round-trip time, how recent its updates are, and the services that are exported in both
       directions.
       """,
-    examples: ["mesh-node sites"]
+    examples: ["mesh-node site list"]
   ) { arguments in
     try show(AdminClient(arguments).call(AdminAPI.sites), as: arguments.format, table: siteLines)
     return .done

@@ -81,7 +81,7 @@ import Testing
     let file = try parse(
       Self.whole.replacing("\"eu/1/x\"", with: "\"\"")
         .replacing("\"nodes\"", with: "\"trustDomain\": null, \"accessLog\": \"\", \"nodes\""))
-    #expect(file.nodes[0].locality.isEmpty && file.trustDomain == "cluster.local" && file.accessLog == "stdout")
+    #expect(file.nodes[0].locality.isEmpty && file.trustDomain == "cluster.local" && file.accessLog == "off")
     let error = #expect(throws: ClusterFileError.self) { try parse(Self.whole.replacing("\"shop\"", with: "\"\"")) }
     #expect(error?.description.contains("cluster: is missing in the cluster file") == true)
   }

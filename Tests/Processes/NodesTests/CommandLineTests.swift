@@ -66,7 +66,6 @@ extension ProcessTests {
         "--port is a number from 1 to 65535, or NAME=PORT, like grpc=9090, not 'web'"
       ),
       (["run", "--service", "a", "--port", "80", "--port", "80"], "each port and each name may be given only once"),
-      (["-n", "shop", "describe", "vs", "reviews"], "the object itself is shown by: mesh-node get vs reviews -o yaml"),
       (["members", "--node", "n9"], "has no node 'n9'; did you mean n1? It has n1"),
       (["status", "n2"], "'status' takes no argument 'n2'; specify a node with --node"),
       (["services", "shop"], "specify a node with --node, a namespace with -n"),
@@ -79,7 +78,7 @@ extension ProcessTests {
       (["logs", "reviews"], "there is no command 'logs'; an application writes to where 'mesh-node run' was started"),
       (["proxy-status"], "mesh-node members shows which revision each node serves"),
       (["proxy-config", "route", "x"], "'config routes' takes no argument 'x'"),
-      (["restart"], "mesh-node reload replaces a node's process"),
+      (["restart"], "mesh-node node reload replaces a node's process"),
       (["upgrade"], "install the new package on one host after the other"),
       (["leader"], "mesh-node members shows the Raft leader"),
       (["leav"], "there is no command 'leav'\n"),
@@ -87,19 +86,23 @@ extension ProcessTests {
       (["drain", "-o", "xml"], "-o is table, json or yaml, not 'xml'"),
       (["start", "--threads", "0"], "--threads is a number from 1 to 256, not '0'"),
       (["token", "create", "--ttl", "99999999d"], "--ttl is at most 1000000h"),
-      (["rollout", "undo", "reviews", "--from", "v1"], "rollout undo has no --from\nsee: mesh-node rollout undo --help"),
+      (
+        ["rollout", "undo", "reviews", "--from", "v1"],
+        "'rollout undo' has no option --from\nsee: mesh-node rollout undo --help"
+      ),
       (["secret", "create", "generic", "a", "--from-literal", "a b=c"], "'a b' cannot be a key"),
       (["secret", "create", "generic", "a", "--from-literal=a=b", "--from-literal=a=c"], "the key 'a' is given twice"),
       (["secret", "create", "tls", "a", "--from-literal", "a=b"], "'secret create tls' has no option --from-literal"),
-      (["get", "pods"], "workloads are shown by: mesh-node workloads"),
-      (["get", "vs,nodes", "-A"], "nodes are shown by: mesh-node members"),
-      (["delete", "deploy/reviews"], "workloads are shown by: mesh-node workloads"),
-      (["describe", "vs", "reviews"], "the object itself is shown by: mesh-node get vs reviews -o yaml"),
+      (["token", "list", "--ttl", "1h"], "'token list' has no option --ttl"),
+      (["gateway", "--port", "80"], "'gateway list' has no option --port"),
+      (["node", "backup"], "there is no command 'node backup'; did you mean: mesh-node cluster backup"),
+      (["cert", "lst"], "expected list, ca or keep"),
+      (["get", "vs,nodes", "-A"], "these are listed by: mesh-node members"),
+      (["delete", "deploy/reviews"], "these are listed by: mesh-node workload list"),
       (
         ["apply", "-k", "overlay"], "'apply' has no option -k; render it first: kubectl kustomize FOLDER | mesh-node apply -f -"
       ),
       (["get", "vs", "--context", "x"], "specify the cluster file with --config"),
-      (["describe", "vs/reviews"], "the object itself is shown by: mesh-node get vs reviews -o yaml"),
     ]) func wrongUseExitsWith2AndAHint(words: [String], answer: String) throws {
       let cluster = try TestCluster(nodes: 1)
       let result = try cluster.command(words)

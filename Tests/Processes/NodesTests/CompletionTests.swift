@@ -27,8 +27,13 @@ extension ProcessTests {
     }
 
     static let replies: KeyValuePairs<String, String> = [
-      "ro": "words roles rollback rollout rotate-gossip-key rotate-join-secret",
-      "help exp": "words explain export expose",
+      "ro": "words roles rollback rollout",
+      "cluster ro": "words rotate-join-secret rotate-gossip-key",
+      "help cert ": "words list ca keep",
+      "cert ca ": "words built-in use",
+      "policy ": "words check lift suggest allow",
+      "node forget --f": "words --force",
+      "help exp": "words explain expose",
       "-n shop --node n1 ge": "words get",
       "nonsense ": "words",
       "members --w": "words --watch",

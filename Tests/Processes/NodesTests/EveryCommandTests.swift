@@ -11,36 +11,43 @@ extension ProcessTests {
     /// They ask another node when this host's first one is down. In this order, each succeeds in a healthy cluster.
     private static let ofCluster = [
       "members", "nodes list", "roles", "roles list", "sites", "site list", "status", "services -A", "services absent",
-      "workloads -A", "top", "edges", "dashboard --no-browser", "certificates", "version", "explain --latest",
+      "workload list -A", "top", "top edges", "dashboard --no-browser", "cert list", "version", "explain --latest",
       "describe service reviews", "config listeners", "config routes", "config clusters", "proxy-config endpoints",
-      "apply -f DIR/rule.yaml", "get dr", "edit dr plain", "export -A", "history", "analyze --failure-threshold error",
+      "apply -f DIR/rule.yaml", "get dr", "edit dr plain", "cluster export -A", "history", "analyze --failure-threshold error",
       "delete dr plain", "delete dr --all --ignore-not-found", "trial list", "rollout", "rollout status -A", "gateway",
       "gateway list -A", "gateway adopt nginx", "gateway release nginx", "policy suggest -A", "policy check -f DIR/rule.yaml",
-      "secret create generic a --from-literal a=b --replace", "ca", "ca built-in", "token create --ttl 7d", "token list",
-      "kubeconfig list", "backup DIR/backup", "diagnose DIR/report.tar.gz", "rotate-gossip-key", "roles transfer discovery n2",
-      "rotate-join-secret", "harden --undo", "floating-address add 192.0.2.100", "floating-address list",
-      "floating-address remove 192.0.2.100", "policy lift",
+      "secret create generic a --from-literal a=b --replace", "cert ca", "cert ca built-in", "token create --ttl 7d",
+      "token list",
+      "cluster kubeconfig list", "cluster backup DIR/backup", "cluster diagnose DIR/report.tar.gz", "cluster rotate-gossip-key",
+      "roles transfer discovery n2",
+      "cluster rotate-join-secret", "cluster harden --undo", "workload floating-address add 192.0.2.100",
+      "workload floating-address list",
+      "workload floating-address remove 192.0.2.100", "policy lift",
     ]
     /// The same, but the cluster of this test refuses them.
     private static let ofClusterRefused = [
       "services forget none", "rollback 999999", "trial", "trial status", "trial abort", "rollout start none --to v2",
-      "rollout promote none", "rollout abort none", "rollout undo none", "allow a none", "expose none a.example",
+      "rollout promote none", "rollout abort none", "rollout undo none", "policy allow a none", "expose none a.example",
       "token revoke none",
-      "grant none --allow a", "forget none", "kubeconfig revoke none", "kubeconfig release none", "site invite Bad_",
-      "site join DIR/rule.yaml", "site dial none a:1", "site remove none", "site domain Bad_", "ca use DIR/ca",
+      "node grant none --allow a", "node forget none", "cluster kubeconfig revoke none", "cluster kubeconfig release none",
+      "site invite Bad_",
+      "site join DIR/rule.yaml", "site dial none a:1", "site remove none", "site domain Bad_", "cert ca use DIR/ca",
       "tap --status none",
     ]
     /// They act on a node. In this order, each succeeds for n3.
     private static let ofNode = [
-      "drain", "undrain", "gateway add extra --port 18080", "gateway remove extra", "kubeconfig -f DIR/kubeconfig", "leave",
+      "node drain", "node undrain", "gateway add extra --port 18080", "gateway remove extra",
+      "cluster kubeconfig -f DIR/kubeconfig", "node leave",
     ]
     /// The same, but run only while n1 is down.
-    private static let ofNodeOnlyRefused = ["reload", "stop", "withdraw none"]
+    private static let ofNodeOnlyRefused = ["node reload", "stop", "workload withdraw none"]
     /// Other tests run these, since they need root, systemd, a stopped node or further files.
     private static let notRun = [
-      "demo", "bootstrap", "join", "init", "start", "check", "run", "exec", "adopt", "attach", "detach", "grant-user",
-      "restore", "recover-quorum", "completion", "maintenance begin", "maintenance end", "clean-firewall",
-      "container-runtime install", "container-runtime remove", "container-runtime hold",
+      "demo", "bootstrap", "join", "cluster init", "start", "check", "run", "exec", "adopt", "attach", "detach",
+      "workload grant-user",
+      "cluster restore", "cluster recover-quorum", "completion", "node maintenance begin", "node maintenance end",
+      "node clean-firewall",
+      "workload container-runtime install", "workload container-runtime remove", "workload container-runtime hold",
     ]
 
     private func run(_ line: String, _ cluster: TestCluster, node: String? = nil) throws -> TestCluster.CommandResult {
@@ -66,7 +73,7 @@ extension ProcessTests {
 
     @Test func `the lists have every command, as its help describes it`() throws {
       let pages = try TestCluster(nodes: 1).helpPages()
-      let fallingBack = Self.ofCluster + Self.ofClusterRefused + ["secret create tls", "config endpoints", "keep-certificate"]
+      let fallingBack = Self.ofCluster + Self.ofClusterRefused + ["secret create tls", "config endpoints", "cert keep"]
       let staying = Self.ofNode + Self.ofNodeOnlyRefused + Self.notRun
       for (name, page) in pages {
         let lines = page.contains("if that is down, another node") ? fallingBack : staying

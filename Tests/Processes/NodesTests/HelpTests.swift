@@ -11,7 +11,7 @@ extension TestCluster {
   /// Every command and subcommand that the help lists, with its own help.
   func helpPages() throws -> [String: String] {
     var pages: [String: String] = [:]
-    for row in try help("").matches(of: #/\n  ([a-z][a-z-]*)  /#) where pages[String(row.output.1)] == nil {
+    for row in try help("--all").matches(of: #/\n  ([a-z][a-z-]*(?: [a-z-]+)?)  /#) {
       let (name, page) = (String(row.output.1), try help(String(row.output.1)))
       pages[name] = page
       for row in page.section("subcommands") {
@@ -43,21 +43,26 @@ extension ProcessTests {
         let examples = page.section("examples")
         #expect(!examples.isEmpty, "\(name)")
         for example in examples {
-          let start = try #require(example.firstRange(of: "mesh-node \(name)"), "\(example)")
+          let start = try #require(example.firstRange(of: "mesh-node "), "\(example)")
           let words = String(example[start.upperBound...]).words.prefix { !["--", "|", "&&", ">"].contains($0) }
           // The options are parsed before --help is answered.
-          _ = try cluster.help(([name] + words).joined(separator: " "))
+          #expect(try cluster.help(words.joined(separator: " ")).hasPrefix("usage: mesh-node \(name) "), "\(example)")
         }
       }
     }
 
     @Test(arguments: [60, 80]) func `the help fits the terminal`(columns: Int) throws {
       let cluster = try TestCluster(nodes: 1)
-      for command in ["", "run", "delete", "roles", "token create"] {
+      for command in ["", "--all", "cluster", "run", "run --all", "delete", "roles", "token create"] {
         let lines = try cluster.help(command, columns: columns).split(separator: "\n")
         #expect(lines.filter { $0.count > columns } == [])
       }
-      #expect(try cluster.help("").section("Everyday commands").count == 8)
+    }
+
+    @Test func `the first pages are short`() throws {
+      let cluster = try TestCluster(nodes: 1)
+      #expect(try cluster.help("", columns: 80).count { $0 == "\n" } <= 50)
+      for command in ["run", "attach"] { #expect(try cluster.help(command).section("everyday options").count == 10) }
     }
   }
 }

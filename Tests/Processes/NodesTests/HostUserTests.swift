@@ -32,7 +32,8 @@ extension ProcessTests {
       #expect(try run.ended() == 1)
       let said = text(of: log)
       #expect(
-        said.contains("nobody may not use the admin socket of node n1") && said.contains("mesh-node grant-user nobody"),
+        said.contains("nobody may not use the admin socket of node n1")
+          && said.contains("mesh-node workload grant-user nobody"),
         "\(said)")
     }
 

@@ -60,7 +60,7 @@ import Transport
 
   @Test func `a token lets a node in that no file names, but not under a known name`() throws {
     #expect(try refusal(of: "n9", trust: .token(7), offering: [[9]]) == nil)
-    #expect(try refusal(of: "n1", trust: .token(7), offering: [[9]])?.contains("mesh-node forget n1") == true)
+    #expect(try refusal(of: "n1", trust: .token(7), offering: [[9]])?.contains("mesh-node node forget n1") == true)
     #expect(try refusal(of: "n1", trust: .token(7), offering: [[1]]) == nil)
   }
 

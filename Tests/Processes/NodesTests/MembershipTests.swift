@@ -56,7 +56,8 @@ extension ProcessTests {
 
     private func aDeadNodeIsForgottenAndItsNameComesBackOnAnEmptyDisk(_ cluster: TestCluster) throws {
       let early = try cluster.command(["forget", "n3"], node: "n1")
-      #expect(early.status == 1 && early.errors.contains("n3 is alive; stop it first: mesh-node leave --node n3"), "\(early)")
+      #expect(
+        early.status == 1 && early.errors.contains("n3 is alive; stop it first: mesh-node node leave --node n3"), "\(early)")
       try cluster.end("n3")
       try eventually("n3 to be dead") { try cluster.state(of: "n3", at: "n1") == "dead" }
       let data = cluster.dataDirectory("n3")
@@ -66,7 +67,7 @@ extension ProcessTests {
       for side in ["n1", "n3"] {
         try eventually("\(side) to say that the name has another authority") {
           cluster.log(side).contains("the cluster knows n3 with another certificate authority")
-            && cluster.log(side).contains("mesh-node forget n3")
+            && cluster.log(side).contains("mesh-node node forget n3")
         }
       }
       let forgotten = try cluster.command(["forget", "n3"], node: "n2")

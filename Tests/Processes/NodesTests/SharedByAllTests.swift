@@ -57,7 +57,7 @@ extension ProcessTests {
       }
       try cluster.waitUntilWritable(["n2", "n3"])
       #expect(try cluster.status("n2").notes.contains { $0.contains("no member has given this node the join secret") })
-      #expect(try cluster.command(["backup", "-"], at: "n2").errors.contains("run mesh-node rotate-join-secret"))
+      #expect(try cluster.command(["backup", "-"], at: "n2").errors.contains("run mesh-node cluster rotate-join-secret"))
       #expect(try cluster.succeed(["rotate-join-secret"], at: "n2").contains("1 Secrets were sealed anew"))
       try waitForSecret(of: "n2", at: "n3", cluster)
       #expect(try !restoreBackup(of: "n3", cluster).contains("not readable"))

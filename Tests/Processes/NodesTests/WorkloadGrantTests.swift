@@ -76,7 +76,8 @@ import Testing
 
   @Test func `the grant of another user gives nothing, and the refusal has the command that adds one`() throws {
     let said = try denial(grant: Self.reviews.replacing(#""user": "reviews""#, with: #""user": "web""#)) { $0.port = 80 }
-    let command = "sudo mesh-node grant-user reviews --namespace shop --service-account reviews --service reviews --port 80"
+    let command =
+      "sudo mesh-node workload grant-user reviews --namespace shop --service-account reviews --service reviews --port 80"
     #expect(said?.hasSuffix(command) == true, "\(said ?? "admitted")")
   }
 

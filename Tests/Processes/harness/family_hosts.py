@@ -81,7 +81,7 @@ class Hosts(Mesh):
     def write_file(self, node, listed):
         nodes = [{"name": name, "gateway": True, **dict(zip(["address", "secondAddress"], own))} for name, own in listed.items()]
         with open(f"{self.directory}/{node}.json", "w") as out:
-            json.dump({"cluster": "families", "nodes": nodes}, out)
+            json.dump({"cluster": "families", "accessLog": "stdout", "nodes": nodes}, out)
 
     def start_node(self, name, *options, program=None):
         self.spawn(name, [*self.prefix(name), program or self.program, "start", "--node", name, "--workers", "1", *options])

@@ -660,14 +660,14 @@ def majority_dies(lab: FaultLab) -> Steps:
     lab.restart("n3")
 
 
-@fault("single_voter", "is the only voter", "mesh-node undrain", nodes=3)
+@fault("single_voter", "is the only voter", "mesh-node node undrain", nodes=3)
 def drain_is_forgotten(lab: FaultLab) -> Steps:
     lab.command("drain", "n2")
     yield
     lab.command("undrain", "n2")
 
 
-@fault("node_refused", "n2 runs at .* another certificate authority", "mesh-node forget n2", nodes=3)
+@fault("node_refused", "n2 runs at .* another certificate authority", "mesh-node node forget n2", nodes=3)
 def data_directory_is_wiped(lab: FaultLab) -> Steps:
     lab.kill("n2")
     shutil.rmtree(Machines(lab).data("n2"))

@@ -49,6 +49,7 @@ class Mesh:
         file = {
             "cluster": "clients",
             "config": ["seed"],
+            "accessLog": "stdout",
             # Two nodes have one voter, which is a warning unless it is meant.
             **({"voters": 1} if nodes == 2 else {}),
             "nodes": [

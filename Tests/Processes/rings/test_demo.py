@@ -203,7 +203,7 @@ def test_bookinfo_runs_on_nodes_that_run_already_and_shares_no_port(mesh_node):
             demo.press("q")
             clean_up = eventually(lambda: re.search(r"mesh-node (delete .*)\n", demo.output.decode(errors="replace")), "the demo says how to clean up", SECONDS)
             deleted = mesh.command(*clean_up[1].split(), "--dry-run")
-            assert "bookstore-entrance" in deleted and "virtualservice/ratings" not in deleted, deleted
+            assert "bookinfo-gateway" in deleted and "virtualservice/ratings" not in deleted, deleted
         with socket.create_server((mesh.addresses["n1"], 9080)), Terminal([*command, "--port", "8484"], mesh.directory) as demo:
             demo.shows(r"^Pages +[1-9]\d* pages, 0 failed")
             assert sum(workload["health"] == "healthy" and workload["namespace"] == "default" for workload in mesh.json("workloads")) == 12

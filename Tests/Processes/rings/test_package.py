@@ -60,8 +60,9 @@ def test_install(hosts):
         assert "mesh-node join TOKEN" in host.run("apt-get install -y --no-install-recommends /opt/1.deb").stdout
         assert (show(host, "UnitFileState"), show(host, "ActiveState")) == ("enabled", "inactive")
     hosts[0].run("mesh-node check; systemd-analyze verify --man=no mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
-    manual = hosts[0].run("zcat /usr/share/man/man1/mesh-node.1.gz").stdout
-    assert ".SS join" in manual and r"\-\-second\-address" in manual
+    manual = hosts[0].run("zcat /usr/share/man/man1/mesh-node-join.1.gz").stdout
+    assert ".SH SYNOPSIS" in manual and r"\-\-second\-address" in manual
+    hosts[0].run("test -e /usr/share/mesh-node/ansible/roles/mesh_node/tasks/main.yml -a ! -e /usr/share/doc/mesh-node/internals")
     for shell, path in [("bash", "bash-completion/completions/mesh-node"), ("zsh", "zsh/vendor-completions/_mesh-node"),
                         ("fish", "fish/vendor_completions.d/mesh-node.fish")]:
         assert hosts[0].run(f"cat /usr/share/{path}").stdout == hosts[0].run(f"mesh-node completion {shell}").stdout
@@ -111,12 +112,22 @@ def test_check_finds_a_firewall_from_both_sides(hosts):
 def test_join(hosts):
     revoked = ask(hosts[0], "token create")
     hosts[0].run(f"mesh-node token revoke {revoked['id']}")
-    assert "no member" in refusal(hosts[1], f"mesh-node join --timeout 4s {revoked['token']}")
+    said = refusal(hosts[1], f"mesh-node join --timeout 60s {revoked['token']}")
+    assert "no member" in said and "it was revoked" in said and "the end of its log" not in said, said
     for member, host, options in zip(hosts, hosts[1:], ("", f"--second-address {NETWORK}.13")):
         host.run(f"umask 077; mesh-node join {options} {ask(member, 'token create')['token']}; test ! -e /run/mesh-join-token")
     eventually(lambda: len(ask(hosts[0], "status")["consensus"]["voters"]) == 3, "all three vote", 120)
     assert [(member["address"], member.get("secondAddress")) for member in ask(hosts[2], "members")] == [
         (GATEWAY, f"{NETWORK_6}:11"), (f"{NETWORK}.12", None), (f"{NETWORK_6}:13", f"{NETWORK}.13")]
+
+
+def test_a_repeated_join_restarts_nothing_and_drops_no_option(hosts):
+    token = ask(hosts[0], "token create")["token"]
+    process = show(hosts[1], "MainPID")
+    said = refusal(hosts[1], f"mesh-node join --gateway --locality eu/b {token}")
+    assert "--locality eu/b --gateway cannot take effect" in said and "gateway add" in said, said
+    assert "already a member" in hosts[1].run(f"mesh-node join --address {NETWORK}.12 {token}").stdout
+    assert show(hosts[1], "MainPID") == process
 
 
 def test_run_services(hosts):

@@ -83,7 +83,7 @@ def test_a_service_has_one_canary_and_another_provider_is_skipped(mesh):
 @pytest.mark.parametrize(("arguments", "status", "words"), [
     ("start manual", 2, "--to"), ("start manual --to v1", 1, "serves v1 already"), ("start absent --to v2", 1, "no Service default/absent"),
     ("start manual --to v/2", 1, "not a version"), ("start manual --to v2 --interval 1s", 2, "at least 10s"),
-    ("abort manual", 1, "has no Canary"), ("status deployment/manual", 2, "name alone"), ("promote manual --from v2", 2, "has no --from"),
+    ("abort manual", 1, "has no Canary"), ("status deployment/manual", 2, "name alone"), ("promote manual --from v2", 2, "has no option --from"),
 ])
 def test_wrong_commands_say_what_to_do(mesh, arguments, status, words):
     done = mesh.attempt("rollout", *arguments.split())

@@ -241,12 +241,12 @@ def test_maintenance_stops_the_applications_first(system):
     stopped = {unit: int(host.text(f"systemctl show --value -p InactiveEnterTimestampMonotonic {unit}")) for unit in ("patroni", "etcd", "mesh-node")}
     assert 0 < stopped["patroni"] < stopped["mesh-node"] and not host.succeeds("systemctl is-active patroni etcd redis-server mesh-node")
     host.run("dpkg -i /opt/mesh-node.deb; ! systemctl is-active mesh-node")
-    assert "mesh-node maintenance end" in host.run("mesh-node check", check=False).stdout
+    assert "mesh-node node maintenance end" in host.run("mesh-node check", check=False).stdout
     system.h1.refuses("mesh-node maintenance begin", "no quorum")
     system.query("insert into writes values (0)")
     eventually(lambda: "maintenance" in problems(system.h1) and len(problems(system.h1)) == 1, "top has one line", 120)
     assert [problem["level"] for problem in system.h1.json("mesh-node top -o json")["problems"]] == ["warning"]
-    assert "mesh-node forget" not in system.h1.text("mesh-node check")
+    assert "node forget" not in system.h1.text("mesh-node check")
     assert "maintenance" in system.h1.text(f"mesh-node members | grep ^{host.name}")
     assert len(system.h1.json("mesh-node status -o json")["consensus"]["voters"]) == 3
 

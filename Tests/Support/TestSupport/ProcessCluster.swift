@@ -43,7 +43,7 @@ open class ProcessCluster {
       """
       {
         "cluster": "proof",
-        "config": ["seed"], \(settings)
+        "accessLog": "stdout", "config": ["seed"], \(settings)
         "nodes": [
       \(list.joined(separator: ",\n"))
         ]

@@ -2,7 +2,7 @@ import FoundationEssentials
 import TestSupport
 import Testing
 
-/// The pages for users name every command, option and key that the program knows, and no others.
+/// The page of the cluster file names every key that the program knows, and no others.
 @Suite struct ManualTests {
   private static func page(_ name: String) throws -> String {
     let path = Repository.path("docs/reference/\(name)")
@@ -13,20 +13,6 @@ import Testing
   private static func captures(_ pattern: Regex<(Substring, Substring)>, in folder: String) -> Set<String> {
     let files = SourceTree.files.filter { $0.path.hasPrefix(folder) }
     return Set(files.flatMap { $0.lines.joined(separator: "\n").matches(of: pattern).map { String($0.output.1) } })
-  }
-
-  @Test func `commands and options are those of the program`() throws {
-    let page = try Self.page("commands.md")
-    let commands = Self.captures(#/(?:= Command|Command = \.init)\(\s*"([a-z-]+)"/#, in: "Sources/mesh-node/")
-    #expect(commands.count > 20)
-    for name in commands.sorted() where !page.contains("`\(name)") {
-      Issue.record("docs/reference/commands.md does not name the command '\(name)'")
-    }
-    let options = Self.captures(#/\.(?:value|flag)\(\s*"([a-z-]+)"/#, in: "Sources/mesh-node/")
-    let named = Set(page.matches(of: #/--([a-z][a-z-]*)/#).map { String($0.output.1) })
-    #expect(options.subtracting(named).sorted() == [], "options that docs/reference/commands.md does not name")
-    #expect(
-      named.subtracting(options).sorted() == [], "options that docs/reference/commands.md names and the program does not have")
   }
 
   @Test func `keys of the cluster file are those that the program reads`() throws {

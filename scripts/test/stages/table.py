@@ -140,7 +140,7 @@ LONG = [
     ring("many-nodes", "many_nodes", "own_changes"),
     ring("releases"),
     ring("task-pages", "task_pages", "gateways"),
-    ring("first-minutes", "demo", "failover", "stopping"),
+    ring("first-minutes", "demo", "failover", "stopping", "command_line"),
     ring("kubernetes"),
     ring("udp", "udp", "error_pages"),
     ring("rights", "rights_users", "rights_teams", "rights_harden"),

@@ -65,10 +65,12 @@ public struct KubernetesServer: Sendable {
   public func answer(_ http: HTTPRequest, client: Certificate?, on channel: any ResponseChannel) async {
     do {
       guard let client, let credential = client.clientURN.flatMap(APICredential.init(urn:)) else {
-        throw StatusError(.unauthorized, "a user's valid client certificate is required; get one with: mesh-node kubeconfig")
+        throw StatusError(
+          .unauthorized, "a user's valid client certificate is required; get one with: mesh-node cluster kubeconfig")
       }
       guard !http.headers.contains(where: { $0.name.hasPrefix("impersonate-") }) else {
-        throw StatusError(.forbidden, "impersonation is not supported; use a kubeconfig from: mesh-node kubeconfig --role ROLE")
+        throw StatusError(
+          .forbidden, "impersonation is not supported; use a kubeconfig from: mesh-node cluster kubeconfig --role ROLE")
       }
       // It may have been made at another node a moment ago.
       if case .recorded(let id) = credential, node.cluster.view.control.rights.kubeconfig(id) == nil {

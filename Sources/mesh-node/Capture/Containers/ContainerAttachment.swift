@@ -97,7 +97,8 @@ extension AttachedContainers {
       let hasRuntime =
         plan.engine.isPodman ? PodmanHook.isInstalled : (try? plan.engine.defaultRuntime()) == DockerDaemonFile.runtime
       return ["\(selector) is attached by \(unit)"] + Set(services).sorted().map { "  \(Terminal.clean($0))" }
-        + (hasRuntime ? [] : ["to capture new containers before their first call: mesh-node container-runtime install"])
+        + (hasRuntime
+          ? [] : ["to capture new containers before their first call: mesh-node workload container-runtime install"])
     }
   }
 

@@ -33,7 +33,7 @@ struct ContainerProblems {
     let remedy =
       isPodman && hasHook
       ? "restart them; hooks_dir in containers.conf has to have the folder of \(PodmanHook.path)"
-      : "mesh-node container-runtime install\(isPodman ? "" : ", and make them anew")"
+      : "mesh-node workload container-runtime install\(isPodman ? "" : ", and make them anew")"
     return Problem(
       .attachedContainer,
       "\(names.sorted().joined(separator: ", ")) \(names.count == 1 ? "starts" : "start") without the mesh's "

@@ -17,7 +17,8 @@ struct NextCommands {
     let found = candidates.first { access($0, X_OK) == 0 }
     let typed = ProgramArguments.all[0].contains("/") ? ProgramArguments.all[0] : program
     let isInPath = found.flatMap { FileIdentity(path: $0) }.map { $0 == FileIdentity(path: program) } == true
-    let config = plan.file.path == ClusterFile.defaultPath ? [] : ["--config", Self.quoted(plan.file.path)]
+    let isFound = [ClusterFile.standardPath, ClusterFileChoice.choose(for: .cluster).path].contains(plan.file.path)
+    let config = isFound ? [] : ["--config", Self.quoted(plan.file.path)]
     let sudo = geteuid() == 0 && variables["SUDO_USER"] != nil ? ["sudo"] : []
     if isInPath, config.isEmpty {
       name = (sudo + ["mesh-node"]).joined(separator: " ")

@@ -1,4 +1,5 @@
 import Consensus
+import KubernetesAPI
 import MeshActors
 import MeshObjects
 
@@ -7,6 +8,8 @@ public enum ObjectForm: String, Sendable {
   case row, yaml, json
   /// A row with the addresses that the mesh gave.
   case wide
+  /// JSON with the time of creation, for the columns of its kind.
+  case columns
 }
 
 /// The status that the mesh adds to objects: Gateway API conditions and allocated addresses.
@@ -47,5 +50,6 @@ extension StoredObjectInfo {
       enforced: isEnforced && all.gateways?.displaced.contains(name) != true && !all.guardsWithGaps.contains(name),
       addresses: allocated.isEmpty ? nil : allocated.map(\.value),
       generation: kind.group.isEmpty ? nil : shown.generation)
+    if form == .columns { json = KindColumns.document(shown.json(status: status), of: stored) }
   }
 }

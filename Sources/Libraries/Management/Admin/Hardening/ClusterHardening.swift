@@ -24,7 +24,7 @@ struct ClusterHardening {
     let live = Set(liveNodes)
     var missing: [NodeName: String] = [:]
     for name in view.control.trust.nodes.union(view.control.configuration.members).subtracting(live) {
-      missing[name] = "is not running; start it, or: mesh-node forget \(name)"
+      missing[name] = "is not running; start it, or: mesh-node node forget \(name)"
     }
     let inspection = NodeInspection(node: node)
     let (found, silent) = await inspection.gather(from: live.sorted()) {

@@ -24,7 +24,8 @@ struct Kubeconfigs {
   func revoke(_ request: NameRequest) async throws -> AdminAPI.Reply {
     try await node.configuration.reachDecided(deadline: .now + ControlLog.timeout, includingAuxiliary: true)
     guard let record = rights.kubeconfig(request.name) else {
-      throw AdminFailure(code: .notFound, message: "there is no kubeconfig '\(request.name)'; see: mesh-node kubeconfig list")
+      throw AdminFailure(
+        code: .notFound, message: "there is no kubeconfig '\(request.name)'; see: mesh-node cluster kubeconfig list")
     }
     try await commit(.revokeKubeconfig(record.id)) { $0.kubeconfig(record.id)?.isRevoked != false }
     return ["message": "kubeconfig \(record.id) of \(record.user) is revoked; the objects that it has written stay"]
@@ -32,7 +33,8 @@ struct Kubeconfigs {
 
   func release(_ request: NameRequest) async throws -> AdminAPI.Reply {
     guard let namespace = try? DNSLabel(request.name), rights.teams.contains(namespace) else {
-      throw AdminFailure(code: .notFound, message: "'\(request.name)' is no team's namespace; see: mesh-node kubeconfig list")
+      throw AdminFailure(
+        code: .notFound, message: "'\(request.name)' is no team's namespace; see: mesh-node cluster kubeconfig list")
     }
     try await commit(.releaseNamespace(namespace)) { !$0.teams.contains(namespace) }
     return ["message": "the kubeconfigs for \(namespace) are revoked, and its objects now reach as far as an administrator's"]
@@ -49,7 +51,7 @@ struct Kubeconfigs {
 
   func findings() async -> [HardeningFinding] {
     guard !rights.isHardened else { return [] }
-    let remedy = "mesh-node kubeconfig --record"
+    let remedy = "mesh-node cluster kubeconfig --record"
     var found = await node.control.unrecordedKubernetesUsers.map {
       HardeningFinding(.stops, subject: "kubeconfig of \($0)", reason: "it is in use and is not recorded", remedy: remedy)
     }

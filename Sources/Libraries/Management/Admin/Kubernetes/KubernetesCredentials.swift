@@ -33,7 +33,7 @@ struct KubernetesCredentials {
     let namespaces = try await TeamNamespaces(node: node).admit(request, asWriter: user.role != .viewer)
     guard let address = try await node.control.kubernetesAddress(opening: request.opensPort) else {
       throw AdminFailure(
-        code: .unavailable, message: "the Kubernetes API of \(node.name) is off; run: mesh-node kubeconfig")
+        code: .unavailable, message: "the Kubernetes API of \(node.name) is off; run: mesh-node cluster kubeconfig")
     }
     var record = renewed
     var warning = String?.none
@@ -74,7 +74,7 @@ struct KubernetesCredentials {
     guard isRequired || rights != Rights() else { return (nil, nil) }
     guard let isEmbedded = request.isEmbedded else {
       guard isRequired else { return (nil, nil) }
-      throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node kubeconfig", client)
+      throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node cluster kubeconfig", client)
     }
     let now = node.clock.milliseconds()
     let record = KubeconfigRecord(
@@ -95,7 +95,8 @@ struct KubernetesCredentials {
 
   private func renewable(_ id: String, _ client: AuditedClient) throws -> KubeconfigRecord {
     if let record = rights.kubeconfig(id), !record.isRevoked, record.expiresAt == nil { return record }
-    throw denial("renew a kubeconfig that is revoked or unknown", needs: "a valid one", "run: mesh-node kubeconfig", client)
+    throw denial(
+      "renew a kubeconfig that is revoked or unknown", needs: "a valid one", "run: mesh-node cluster kubeconfig", client)
   }
 
   /// Members of `adminGroup` get no more than the admin socket gives them.

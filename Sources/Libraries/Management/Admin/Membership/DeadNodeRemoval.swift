@@ -68,7 +68,7 @@ package struct DeadNodeRemoval: NodeComponent {
     } catch { if !Task.isCancelled { report("forgetting a dead node: \(error)") } }
     guard hasForgotten else { return }
     do { try await GossipKeys(node: node).rotateAll() } catch {
-      report("forgotten nodes still know the gossip key (\(error)); run twice: mesh-node rotate-gossip-key")
+      report("forgotten nodes still know the gossip key (\(error)); run twice: mesh-node cluster rotate-gossip-key")
     }
   }
 }

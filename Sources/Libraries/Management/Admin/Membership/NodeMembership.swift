@@ -39,7 +39,7 @@ struct NodeMembership {
       throw AdminFailure(
         code: failure.code,
         message: "\(failure.message)\n\(name) drains all the same, and gives them up when others can take them; "
-          + "to put it back into service: mesh-node undrain \(name)")
+          + "to put it back into service: mesh-node node undrain \(name)")
     }
     let warning =
       lost.isEmpty
@@ -90,7 +90,7 @@ struct NodeMembership {
     // A recovery forgets its former voters by itself, and scripts do it too.
     let name = try member(request.name) { !QuorumRecovery.formerAuthorities(of: $0, in: cluster.view.control).isEmpty }
     guard name != node.name else {
-      throw AdminFailure.invalid("\(name) is this node; end it with: mesh-node leave --node \(name)")
+      throw AdminFailure.invalid("\(name) is this node; end it with: mesh-node node leave --node \(name)")
     }
     if let state = cluster.view.member(name)?.state, state.isLive,
       request.force == true || cluster.view.refusal(of: name) == nil
@@ -98,8 +98,8 @@ struct NodeMembership {
       guard request.force == true else {
         throw AdminFailure(
           code: .conflict,
-          message: "\(name) is \(state); stop it first: mesh-node leave --node \(name), or end its process; "
-            + "to shut it out while it runs: mesh-node forget --force \(name)")
+          message: "\(name) is \(state); stop it first: mesh-node node leave --node \(name), or end its process; "
+            + "to shut it out while it runs: mesh-node node forget --force \(name)")
       }
       return try await shutOut(name)
     }
@@ -111,7 +111,7 @@ struct NodeMembership {
     if !late.isEmpty {
       forgotten +=
         "\nwarning: \(late.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "
-        + "new connections with them fail until they are renewed: mesh-node certificates"
+        + "new connections with them fail until they are renewed: mesh-node cert list"
     }
     forgotten += warningOfOneVoter(without: name)
     guard request.force == true else {
@@ -181,7 +181,7 @@ struct NodeMembership {
     do { lines.append(try await JoinSecretRotation(node: node).rotate()["message"] ?? "") } catch {
       try await GossipKeys(node: node).rotateAll()
       let reason = AdminFailure(error).message
-      lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node rotate-join-secret")
+      lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node cluster rotate-join-secret")
     }
     if !tokens.isEmpty { lines.append("all join tokens are revoked, as \(name) knew their keys") }
     if case let sites = SiteRecords(cluster.view.control).records.keys.sorted().map(\.string), !sites.isEmpty {

@@ -1,3 +1,4 @@
+import Cluster
 import HTTPCodec
 import HTTPServer
 import MeshActors
@@ -40,9 +41,8 @@ public struct AdminServer: Sendable {
       throw AdminFailure(code: .notFound, message: "the admin socket has no \(request.method) \(request.path)")
     }
     guard permissions.contains(handler.permission) else {
-      if let peer { throw node.refuse(handler.permission.denial(of: "ask for \(handler.method) \(handler.path)", to: peer)) }
-      throw AdminFailure(
-        code: .forbidden, message: "\(request.method) \(request.path) needs the permission to \(handler.permission.rawValue)")
+      if let peer { node.cluster.denied(handler.permission.denial(of: "ask for \(handler.method) \(handler.path)", to: peer)) }
+      throw AdminFailure(code: .forbidden, message: handler.permission.refusal(of: peer))
     }
     return handler
   }

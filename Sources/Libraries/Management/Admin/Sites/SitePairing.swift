@@ -86,7 +86,9 @@ public struct SitePairing: Sendable {
       return ledger.writing(record)
     }
     try await awaitConnection(with: token.host)
-    return ["id": token.host.string, "message": "site \(token.host) (\(token.hostDomain)) is connected; see: mesh-node sites"]
+    return [
+      "id": token.host.string, "message": "site \(token.host) (\(token.hostDomain)) is connected; see: mesh-node site list",
+    ]
   }
 
   /// A site whose borders have all moved cannot tell its new addresses.
@@ -115,7 +117,7 @@ public struct SitePairing: Sendable {
       ]
     }
     try await awaitConnection(with: name)
-    return ["id": name.string, "message": "site \(name) is connected; see: mesh-node sites"]
+    return ["id": name.string, "message": "site \(name) is connected; see: mesh-node site list"]
   }
 
   func remove(_ request: NameRequest) async throws -> AdminAPI.Reply {
@@ -183,7 +185,7 @@ public struct SitePairing: Sendable {
     AdminFailure(
       code: .conflict,
       message:
-        "this site has no border \(kind); add \"border\": \(value) to a control node in \(node.settings.clusterFilePath), then on its host: mesh-node reload"
+        "this site has no border \(kind); add \"border\": \(value) to a control node in \(node.settings.clusterFilePath), then on its host: mesh-node node reload"
     )
   }
 
@@ -192,7 +194,7 @@ public struct SitePairing: Sendable {
   }
 
   static func unknown(_ name: some CustomStringConvertible) -> AdminFailure {
-    AdminFailure(code: .notFound, message: "there is no site \(name); see: mesh-node sites")
+    AdminFailure(code: .notFound, message: "there is no site \(name); see: mesh-node site list")
   }
 
   private static func known(_ name: DNSLabel) -> AdminFailure {

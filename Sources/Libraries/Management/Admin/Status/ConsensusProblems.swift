@@ -62,7 +62,7 @@ package struct ConsensusProblems {
       case .diverged:
         (
           "has another history than the leader, and keeps it",
-          "read its log; to discard that history, stop it, run mesh-node forget \(member.name), and join it with an empty data directory"
+          "read its log; to discard that history, stop it, run mesh-node node forget \(member.name), and join it with an empty data directory"
         )
       }
     return Found(
@@ -80,7 +80,7 @@ package struct ConsensusProblems {
     let remedy =
       controlNodes.count < 3
       ? "add a third host as a control node to survive the loss of one, or set \"voters\" to 1"
-      : drained.map { "end the drain with mesh-node undrain \($0)" } ?? "the votes return once three control nodes run"
+      : drained.map { "end the drain with mesh-node node undrain \($0)" } ?? "the votes return once three control nodes run"
     let text = "\(voters[0]) is the only voter: while it is down, nothing can be changed"
     return Found(Problem(.singleVoter, text, scope: .local, remedy: remedy), at: [voters[0].string])
   }

@@ -45,7 +45,8 @@ enum HostProblems {
     }.map { node in
       let state = node.member == nil ? "has not been heard of" : "is stopped"
       return MeshHealth.Facts.HostProblem(
-        Problem(.nodeDown, "Node \(node.name) \(state); start it, or if it is gone for good: mesh-node forget \(node.name)"),
+        Problem(
+          .nodeDown, "Node \(node.name) \(state); start it, or if it is gone for good: mesh-node node forget \(node.name)"),
         at: [node.name.string],
         age: node.member.map { UInt64((now - $0.since).inMilliseconds) })
     }

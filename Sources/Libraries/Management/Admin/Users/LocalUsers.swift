@@ -29,6 +29,18 @@ public struct LocalUsers: Sendable {
 }
 
 extension AdminPermission {
+  /// For a person, who has not typed the route that the audit log gets.
+  func refusal(of peer: PeerCredentials?) -> String {
+    let user = peer.map { "the user \(AuditedClient.name(of: $0.user))" } ?? "this user"
+    let subject =
+      switch self {
+      case .read: "the mesh's state"
+      case .register: "workloads"
+      case .administer: "the mesh"
+      }
+    return "\(user) needs the permission to \(rawValue) \(subject). Use sudo."
+  }
+
   func denial(of act: String, to peer: PeerCredentials) -> DeniedAct {
     let group = self == .administer ? "adminGroup" : "viewerGroup"
     return DeniedAct(

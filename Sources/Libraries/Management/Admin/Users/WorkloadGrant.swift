@@ -65,7 +65,7 @@ public struct WorkloadGrant: Sendable, Hashable {
 
   /// Adds this grant, for any version.
   var command: String {
-    var words = ["sudo mesh-node grant-user", user, "--namespace", namespace]
+    var words = ["sudo mesh-node workload grant-user", user, "--namespace", namespace]
     words += accounts.map { "--service-account \($0)" } + services.map { "--service \($0)" }
     words += labels.filter { $0.key != "version" }.map { "--label \($0.key)=\($0.value)" }.sorted()
     words += ports.map { "--port \($0)" } + (capture ? ["--capture"] : []) + (gateway ? ["--gateway"] : [])

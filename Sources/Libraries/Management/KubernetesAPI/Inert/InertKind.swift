@@ -63,9 +63,10 @@ enum InertKind {
     case .scaling: "the hosts decide how many workloads run"
     case .placement: "the hosts decide where workloads run, and with which resources"
     case .storage: "no volume is provided"
-    case .rights: "it grants and limits nothing; users of this API have the role of 'mesh-node kubeconfig --role'"
+    case .rights: "it grants and limits nothing; users of this API have the role of 'mesh-node cluster kubeconfig --role'"
     case .networkPolicy: "no packet is filtered"
-    case .admissionCheck: "no write to this API is checked or changed by it; limit writers by 'mesh-node kubeconfig --role'"
+    case .admissionCheck:
+      "no write to this API is checked or changed by it; limit writers by 'mesh-node cluster kubeconfig --role'"
     case .apiExtension: "this API is neither extended nor tuned by it"
     }
   }

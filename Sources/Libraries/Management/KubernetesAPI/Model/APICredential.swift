@@ -33,7 +33,7 @@ public enum APICredential: Hashable, Sendable {
     func refusal(_ name: String, _ state: String) -> DeniedAct {
       DeniedAct(
         .kubernetesUser(name), mayNot: "use a kubeconfig that \(state)", needs: "a valid kubeconfig",
-        remedy: "an administrator makes one with: mesh-node kubeconfig")
+        remedy: "an administrator makes one with: mesh-node cluster kubeconfig")
     }
     switch self {
     case .unrecorded(let user):

@@ -85,7 +85,7 @@ public struct APIUser: Hashable, Sendable {
       guard resource.isSecret, !readsSecrets else { return nil }
       return Denial(
         right: "a kubeconfig with --secrets",
-        reason: "reading Secrets needs a kubeconfig from 'mesh-node kubeconfig --secrets'; "
+        reason: "reading Secrets needs a kubeconfig from 'mesh-node cluster kubeconfig --secrets'; "
           + "'kubectl create', 'kubectl apply --server-side' and Helm with HELM_DRIVER=configmap do not read them")
     }
     switch role {

@@ -62,6 +62,7 @@ extension Column {
   private static func columns(of kind: ObjectKind) -> [Column] {
     switch kind {
     case .virtualService: [Column("Gateways", ".spec.gateways"), Column("Hosts", ".spec.hosts")]
+    case .gateway: [Column("Ports", ".spec.servers[*].port.number"), Column("Hosts", ".spec.servers[*].hosts[*]")]
     case .destinationRule: [Column("Host", ".spec.host")]
     case .serviceEntry:
       [Column("Hosts", ".spec.hosts"), Column("Location", ".spec.location"), Column("Resolution", ".spec.resolution")]

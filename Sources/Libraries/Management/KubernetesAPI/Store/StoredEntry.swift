@@ -17,10 +17,7 @@ struct StoredEntry {
     guard let object, var json = object.json?.removing("apiVersion") else {
       return auxiliary?.json.map { resource.defaulted(resource.object(of: $0)) }
     }
-    // `ObjectStamp` lists the last write and, from the second generation on, the creation.
-    let writes = json.items(at: "metadata", "managedFields")
-    let creation = writes.dropFirst(json[metadata: "generation"]?.unsigned == 1 ? 0 : 1).first?["time"]?.unsigned
-    json[metadata: "creationTimestamp"] = creation.map { Timestamp.json(Int64(clamping: $0)) }
+    json[metadata: "creationTimestamp"] = json.stampedCreation
     json[metadata: "managedFields"] = nil
     // Without the cluster's name, which a restore changes: owner references have to outlast it.
     json[metadata: "uid"] = APIObject.uid(of: "\(resource.key(json.objectName))", "\(object.created.number)")
@@ -47,6 +44,13 @@ extension ObjectRecord {
 }
 
 extension JSONValue {
+  /// `ObjectStamp` lists the last write and, from the second generation on, the creation.
+  var stampedCreation: JSONValue? {
+    let writes = items(at: "metadata", "managedFields")
+    let creation = writes.dropFirst(self[metadata: "generation"]?.unsigned == 1 ? 0 : 1).first?["time"]?.unsigned
+    return creation.map { Timestamp.json(Int64(clamping: $0)) }
+  }
+
   /// An object without generations stays as it is.
   var inNextGeneration: JSONValue {
     var next = self

@@ -1,0 +1,56 @@
+/// A word that only holds commands.
+struct ParentCommand: Sendable {
+  let name: String
+  let summary: String
+
+  fileprivate init(_ name: String, summary: String) {
+    self.name = name
+    self.summary = summary
+  }
+}
+
+/// All commands, and the place of each on the command line.
+enum CommandTree {
+  static let parents: [ParentCommand] = [
+    ParentCommand("node", summary: "drain, reload or remove a node"),
+    ParentCommand("cluster", summary: "back up, restore, harden or diagnose the cluster"),
+    ParentCommand("cert", summary: "list certificates, keep one in files, or change the CA"),
+    ParentCommand("workload", summary: "list and withdraw workloads, and prepare a host for them"),
+  ]
+
+  /// In the order of the help.
+  static let commands: [Command] = topLevel + nested.joined()
+
+  static let topLevel: [Command] = [
+    .demo, .bootstrap, .join, .start, .stop, .check,
+    .run, .exec, .adopt, .attach, .detach,
+    .dashboard, .members, .roles, .status, .services, .top, .tap, .explain, .describe, .config,
+    .apply, .get, .edit, .delete, .analyze, .history, .rollback, .trial,
+    .rollout, .gateway, .expose, .site, .policy, .secret, .token, .version, .completion,
+  ]
+
+  private static let nested: [[Command]] = [
+    place([.drain, .undrain, .maintenance, .reload, .leave, .forget, .grant, .cleanFirewall], under: "node"),
+    place([.initialize, .kubeconfig, .export, .diagnose, .backup, .restore, .recoverQuorum], under: "cluster"),
+    place([.harden, .rotateJoinSecret, .rotateGossipKey], under: "cluster"),
+    [.certificates.under("cert", as: "list"), .authority.under("cert"), .keepCertificate.under("cert", as: "keep")],
+    [.workloads.under("workload", as: "list")],
+    place([.withdraw, .grantUser, .floatingAddress, .containerRuntime], under: "workload"),
+    [.sites.under("site", as: "list"), .allow.under("policy"), .edges.under("top")],
+  ]
+
+  private static func place(_ commands: [Command], under parent: String) -> [Command] { commands.map { $0.under(parent) } }
+
+  static func children(of path: String) -> [Command] { commands.filter { $0.path.hasPrefix("\(path) ") } }
+
+  /// By its path, its name or an alias, with the words that the alias adds.
+  static func command(spelled spelling: String) -> (command: Command, implied: [String])? {
+    let alias = Alias.all.first { $0.spelling == spelling }
+    let wanted = alias?.command.name ?? spelling
+    return commands.first { $0.path == wanted || $0.name == wanted }.map { ($0, alias?.implied ?? []) }
+  }
+}
+
+extension Command {
+  var lastWord: String { String(path.split(separator: " ").last ?? "") }
+}

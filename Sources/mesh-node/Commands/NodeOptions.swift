@@ -1,0 +1,37 @@
+import Nodes
+import Primitives
+
+/// The options that describe a new node. Once it has a cluster file, that decides.
+struct NodeOptions {
+  private let arguments: Arguments
+
+  init(_ arguments: Arguments) { self.arguments = arguments }
+
+  /// Names the options that the file contradicts, and how to get their effect.
+  func conflict(with node: ClusterFile.Node, in file: ClusterFile) -> String? {
+    var options = [
+      differing("node", from: node.name.string),
+      differing("address", from: node.publicAddress ?? node.address, as: AddressForm.canonical),
+      differing("listen", from: node.address, as: AddressForm.canonical),
+      differing("second-address", from: node.secondAddress, as: AddressForm.canonical),
+      differing("locality", from: node.locality),
+    ].compactMap(\.self)
+    var advice = options.isEmpty ? [] : ["To change the node, edit its entry in that file and restart it."]
+    if arguments.flag("gateway"), !node.gateway {
+      options.append("--gateway")
+      advice.append("To add a gateway, run: mesh-node gateway add istio-ingressgateway")
+    }
+    guard !options.isEmpty else { return nil }
+    let finding =
+      "\(options.joined(separator: " ")) cannot take effect, because \(file.path) already describes node \(node.name)"
+    return ([finding] + advice).joined(separator: "\n")
+  }
+
+  func requireAgreement(with file: ClusterFile) throws(CommandFailure) {
+    if let conflict = conflict(with: file.nodeOfThisHost, in: file) { throw CommandFailure(conflict) }
+  }
+
+  private func differing(_ option: String, from written: String?, as normal: (String) -> String = { $0 }) -> String? {
+    arguments.value(option).flatMap { normal($0) == written ? nil : "--\(option) \($0)" }
+  }
+}

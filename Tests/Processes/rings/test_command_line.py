@@ -1,0 +1,112 @@
+"""The released spellings, the pages that are made of the help, kubectl's habits, and the mistakes of the first hour."""
+
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+import released_help
+from mesh import Mesh
+from paths import ROOT
+
+MANUAL: pathlib.Path = ROOT / "scripts/package/manual"
+NOBODY: int = 65534
+
+
+def run(*words: object, **options: object) -> subprocess.CompletedProcess:
+    return subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120, **options)
+
+
+@pytest.fixture(scope="module")
+def mesh(mesh_node: str) -> Iterator[Mesh]:
+    with Mesh(mesh_node, nodes=1) as mesh:
+        mesh.start()
+        mesh.command("apply", "--wait", "-f", str(ROOT / "Sources/BookinfoDemo/Config"))
+        yield mesh
+
+
+def test_every_released_command_line_is_parsed(mesh_node: str) -> None:
+    lines = released_help.RECORD.read_text().splitlines()
+    assert len(lines) > 200
+    for line in lines:
+        # The whole line is parsed before --help is answered.
+        words = shlex.split(line)
+        done = run(mesh_node, *words, "--help", "--all")
+        names = " ".join(re.findall(r"^(?:usage|aliases): (.*)", done.stdout, re.MULTILINE))
+        assert done.returncode == 0 and words[0] in re.split("[ ,]", names), (line, done.stderr)
+
+
+def test_the_reference_is_that_of_the_help(mesh_node: str) -> None:
+    assert run(MANUAL, mesh_node, "markdown", check=True).stdout == (ROOT / "docs/reference/commands.md").read_text(), "run: make commands-page"
+
+
+def test_each_command_has_a_man_page(mesh_node: str, tmp_path: pathlib.Path) -> None:
+    run(MANUAL, mesh_node, "man", tmp_path, check=True)
+    for page, sections in {"mesh-node": {"ENVIRONMENT", "FILES", "EXIT STATUS"}, "mesh-node-node-forget": {"OPTIONS", "EXAMPLES"}}.items():
+        found = re.findall(r"^\.SH (.*)", (tmp_path / f"{page}.1").read_text(), re.MULTILINE)
+        assert set(found) >= sections | {"NAME", "SYNOPSIS", "DESCRIPTION", "SEE ALSO"}
+
+
+@pytest.mark.parametrize(("spelling", "released"), [
+    ("workload list", "workloads"), ("get -n default pods", "workloads -n default"), ("site list", "sites"), ("top edges", "edges"),
+    ("cluster -n default export", "export -n default"), ("cert list --acme", "certificates --acme"), ("node forget none", "forget none"),
+    ("describe vs/bookinfo", "get vs bookinfo"), ("describe vs none", "get vs none")])
+def test_two_spellings_give_one_result(mesh: Mesh, spelling: str, released: str) -> None:
+    new, old = (mesh.attempt(*line.split(), "-o", "json") for line in (spelling, released))
+    assert (new.returncode, new.stdout, new.stderr) == (old.returncode, old.stdout, old.stderr) and new.returncode != 2
+
+
+def test_habits_of_kubectl_do_the_job(mesh: Mesh) -> None:
+    assert [member["name"] for member in mesh.json("get", "nodes")] == ["n1"]
+    assert mesh.addresses["n1"] in mesh.command("describe", "node", "n1")
+    namespace = json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
+    mesh.command("diff", "-f", "-", stdin=namespace)
+    assert "namespace/shop created" in mesh.command("create", "-f", "-", stdin=namespace)
+    assert "secret/a created" in mesh.command("create", "secret", "generic", "a", "--from-literal", "k=v")
+
+
+def test_get_shows_the_columns_of_the_kind(mesh: Mesh) -> None:
+    def row(*words: str) -> dict[str, str]:
+        return dict(zip(*map(str.split, mesh.command("get", *words).splitlines())))
+
+    route = row("vs", "bookinfo")
+    assert (route["GATEWAYS"], route["HOSTS"]) == ('["bookinfo-gateway"]', '["*"]') and re.fullmatch(r"\d+[sm]", route["AGE"])
+    assert row("gw").items() >= {"ADDRESS": mesh.addresses["n1"], "PORTS": "8080"}.items()
+
+
+def test_check_only_counts_its_passes_in_a_terminal(mesh: Mesh) -> None:
+    for options in [], ["--verbose"]:
+        said = run("script", "-qec", shlex.join(mesh.command_line("n1", "check", *options)), "/dev/null").stdout
+        assert " passed, " in said and ("✓" in said) == bool(options), said
+
+
+def test_start_names_the_options_that_the_file_contradicts(mesh: Mesh) -> None:
+    assert "warning: --locality eu/b cannot take effect" in mesh.attempt("start", "--locality", "eu/b", "--gateway").stderr
+
+
+def test_a_leftover_file_does_not_hide_the_installed_node(mesh: Mesh, own_host: None, tmp_path: pathlib.Path) -> None:
+    def beside(installed: object, folder: object, *words: str) -> subprocess.CompletedProcess:
+        script = 'mount -t tmpfs tmpfs /etc && ln -s "$0" /etc/mesh && exec "$@"'
+        return run("unshare", "--mount", "sh", "-c", script, installed, mesh.program, *words, cwd=folder)
+
+    assert "neither ./cluster.json nor /etc/mesh/cluster.json" in beside(tmp_path, tmp_path, "members").stderr
+    shutil.copy(ROOT / "cluster.json", tmp_path)
+    cases = [(mesh.directory, tmp_path, "members", "/etc/mesh"), (tmp_path, mesh.directory, "members", "."), (mesh.directory, tmp_path, "init", ".")]
+    for installed, folder, command, chosen in cases:
+        done = beside(installed, folder, command)
+        assert done.returncode == 0 and done.stderr.count(f"note: using {chosen}/cluster.json") == 1, done
+
+
+def test_a_missing_sudo_is_named(mesh: Mesh, own_host: None) -> None:
+    for folder in mesh.directory, f"{mesh.directory}/.mesh":
+        os.chmod(folder, 0o755)
+    # The user may be unable to reach the build folder.
+    program = shutil.copy(mesh.program, mesh.directory)
+    said = {command: run(program, command, cwd=mesh.directory, user=NOBODY, group=NOBODY, extra_groups=[]).stderr for command in ("members", "start")}
+    assert "nobody needs the permission to read the mesh's state. Use sudo." in said["members"] and "/v1/" not in said["members"]
+    assert "belongs to root" in said["start"] and "chown -R nobody" in said["start"]
