@@ -195,8 +195,7 @@ private struct ExposeCommand {
   private func plan() throws -> ExposureChange {
     let state = try ExposureState(asking: client)
     let plan = ExposurePlan(
-      exposure, hosts: hosts, variants: variants, issuer: issuer, retrying: attempts, among: state.objects,
-      dedicated: state.dedicated
+      exposure, hosts: hosts, variants: variants, issuer: issuer, retrying: attempts, among: state.objects
     ).change
     if let key = plan.written.map(\.key).first(where: state.unreadable.contains) {
       throw CommandFailure("\(key) exists, and this version cannot read it; correct or delete it first")

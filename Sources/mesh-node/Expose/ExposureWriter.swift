@@ -9,7 +9,8 @@ struct ExposureWriter {
 
   func preview(_ change: ExposureChange) throws -> GatewayPreviewAnswer {
     let request = GatewayPreviewRequest(
-      writing: Self.sources(change.written + change.secrets), deleting: change.obsolete + change.dropped, hosts: change.hosts)
+      writing: Self.sources(change.written + change.secrets), deleting: change.obsolete + change.dropped, hosts: change.hosts,
+      in: namespace)
     return try client.call(AdminAPI.previewGateways, request, timeout: .seconds(60))
   }
 
@@ -39,8 +40,11 @@ struct ExposureWriter {
       reports.append(handover)
     }
     if !change.written.isEmpty { reports.append(try apply(change.written + change.secrets, at: present, isDryRun: isDryRun)) }
+    let isRemoval = change.written.allSatisfy { $0.key.kind == .kubernetesGateway }
+    // What is said about a closed Gateway concerns the policies that go next.
+    if isRemoval, !reports.isEmpty { reports[0].findings = [] }
     // A dry run has not written the route that frees these objects.
-    if !change.dropped.isEmpty, !isDryRun || !change.written.contains(where: { $0.key.kind != .kubernetesGateway }) {
+    if !change.dropped.isEmpty, !isDryRun || isRemoval {
       reports.append(try client.delete(change.dropped, at: reports.isEmpty ? present : nil, dryRun: isDryRun))
     }
     guard var report = reports.last else { throw CommandFailure("there is nothing to change") }

@@ -187,7 +187,7 @@ def test_only_gateways_can_call_a_target_by_address(door):
     code, said = door.outcome("expose", "127.0.0.1:8000", host, "--passwords", "users.txt")
     assert code == 0 and "IST0101" not in said and not workload_reaches_it(), said
     assert door.ask(f"https://{host}/", headers=KIM).status == 200 and "IST0101" not in door.outcome("analyze", "-A")[1]
-    assert door.json("get", "serviceentry", f"{name}.default", "-n", "istio-system")["spec"]["location"] == "MESH_EXTERNAL"
+    assert door.json("get", "serviceentry", name)["spec"]["location"] == "MESH_EXTERNAL"
     door.command("expose", "--remove", host)
     assert name not in door.command("get", "serviceentry", "-A")
 

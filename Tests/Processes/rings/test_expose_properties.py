@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 from expose_lab import HOSTS, INSIDE, OUTSIDE, SECURE_PORT, ExposeLab, name_of, wildcard_of_team
-from guard_lab import AT_GATEWAY, ISTIO_PORT, api_gateway, gateway, http_route, login, made, routes, rule, target, to
+from guard_lab import AT_GATEWAY, ISTIO_PORT, api_gateway, gateway, http_route, login, made, routes, rule, target, to, under
 from mesh import eventually
 from objects import stream
 from violations import Violations
@@ -186,6 +186,33 @@ def test_a_later_path_passes_no_login(lab, match):
     assert lab.expose(f"blog {A} --path /files")[0] == 0
 
 
+def test_a_second_mount_passes_no_rule_on_paths(lab):
+    def denial(*paths):
+        return made("AuthorizationPolicy", "default/paths",
+                    {"targetRefs": [target("APIGateway", name_of(A))], "action": "DENY", "rules": [{"to": [{"operation": {"paths": list(paths)}}]}]})
+
+    assert lab.expose(f"site {A}")[0] == 0
+    lab.apply(denial("/admin*"))
+    assert [lab.expose(f"{service} {A} --path /v2 --strip-path")[0] for service in ("site", "blog", "site")] == [1, 0, 1]
+
+
+def test_https_for_a_plain_site_keeps_its_login_and_its_pages(lab):
+    lab.apply(gateway("default/door", "*"), routes("default/old", [A], ["door"], to("site")))
+    assert "would no longer be served" in lab.expose(f"blog {A} --path /new")[1] and lab.ask(None, A).status == 200
+    lab.apply(gateway("default/door", A), *login("default/door", target("Gateway", "door"), "boss"))
+    assert lab.expose(f"site {A}")[0] == 1
+    code, said = lab.expose(f"site {A} --passwords lee")
+    assert code == 0 and "with the password of lee" in said and "does not redirect to HTTPS" in said, said
+
+
+def test_a_team_gets_no_removed_name_at_a_plain_port_and_cannot_exhaust_the_dry_run(lab):
+    rules = [{**under(f"/p{number}/", to("cart", "shop")), "rewrite": {"uri": "/"}} for number in range(420)]
+    lab.apply(gateway("default/door", "shop/*.apps.test"), routes("shop/all", ["*.apps.test"], ["default/door"], *rules))
+    assert lab.ask(None, A, "/p1/").status == 200
+    assert lab.expose(f"site {A}")[0] == lab.expose(f"--remove {A}")[0] == 0
+    assert lab.ask(None, A, "/p1/").status == 404
+
+
 def test_a_removed_name_stays_closed_until_it_is_handed_over(lab):
     lab.apply(wildcard_of_team(), TEAM_ROUTE)
     for _ in range(2):
@@ -215,7 +242,8 @@ def test_both_apis_share_a_plain_port_and_keep_their_policies(lab):
 
     assert statuses(source=OUTSIDE) == [200, 200, 403]
     assert statuses(user="lee") == [401, 200, 308]
-    assert statuses() == [200, 200, 429] and ("retry-after", "3600") in lab.ask(None, A).headers
+    assert ("retry-after", "3600") in [lab.ask(A, A) for _ in range(2)][1].headers
+    assert statuses()[:2] == [200, 200]
     door["spec"]["servers"][0]["tls"] = {"httpsRedirect": True}
     lab.apply(door)
     assert statuses()[:2] == [301, 200]
@@ -224,7 +252,8 @@ def test_both_apis_share_a_plain_port_and_keep_their_policies(lab):
 def test_the_allowed_users_belong_to_the_login(lab):
     assert lab.expose(f"site {A} {GUARDS[2]}")[0] == 0
     hook = own_route(A, "hook", rule("/hook"))
-    lab.apply(hook, made("SecurityPolicy", "default/hook", {"targetRefs": [target("HTTPRoute", hook["metadata"]["name"])]}), *admin_area(A))
+    said = lab.apply(hook, made("SecurityPolicy", "default/hook", {"targetRefs": [target("HTTPRoute", hook["metadata"]["name"])]}), *admin_area(A))
+    assert "/hook to everyone\n" in said and "warning" not in said, said
     assert [bool(lab.ask(A, A, path).echo) for path in ("/hook", "/admin", "/", "/hook/..%2fx")] == [True, True, False, False]
     assert "to everyone with an account at https://127.0.0.1:9\n" in lab.expose(f"site {A} --without allow-group")[1]
     assert "this opens" not in lab.expose(f"site {A} --allow-group staff")[1]

@@ -203,7 +203,7 @@ struct CompiledRoutes {
       if let gatewayAPI = sources.gatewayAPI {
         let added = compiler.compile(
           gatewayAPI, owning: sources.owningGateways, beside: servers, pool: &pool, findings: &gatewayFindings)
-        let shared = SharedPorts(servers: servers, addresses: compiler.site.addresses, teams: sources.settings.teams)
+        let shared = SharedPorts(addresses: compiler.site.addresses, teams: sources.settings.teams)
         found = shared.join(found, added)
       }
       ports.add(found, of: compiler.workload) { created[$0] ?? sources.gatewayAPI?.created[$0] }

@@ -72,6 +72,7 @@ struct GatewayCompiler {
         port: port, gateways: listener.gateways, localWorkload: localWorkload, table: table,
         httpsRedirectHosts: Array(Set(redirects)).sorted())
       one.bind = place.bind
+      one.plainHosts = listener.servers.flatMap(\.server.bareHosts)
       one.translatesGRPCWeb = listener.servers.contains { $0.server.protocol == .grpcWeb }
       result.append(one)
     }

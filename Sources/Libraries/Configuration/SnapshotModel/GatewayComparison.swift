@@ -19,6 +19,8 @@ public struct GatewayComparison: Codable, Sendable {
     public enum Kind: Codable, Sendable, Hashable {
       /// It keeps some clients out.
       case accessControl
+      /// A login, or its list of users.
+      case login
       /// It keeps a client's header from the application.
       case removal(header: String)
       /// It changes how requests are served, such as compression or a rule that answers 404.
@@ -38,6 +40,7 @@ public struct GatewayComparison: Codable, Sendable {
     }
 
     public var namespace: String { String(owner.drop { $0 != " " }.dropFirst().prefix { $0 != "/" }) }
+    public var keepsClientsOut: Bool { kind == .accessControl || kind == .login }
     public var words: String { "\(name) of \(owner)" }
   }
 
@@ -53,6 +56,8 @@ public struct GatewayComparison: Codable, Sendable {
     public var losses: [Loss]
     /// The Gateways that served them before, as `namespace/name`.
     public let gateways: [String]
+    /// The SecurityPolicy that decides about them afterwards.
+    public var login: String?
 
     public init(host: String, audience: String, losses: [Loss], gateways: [String]) {
       self.host = host
@@ -67,15 +72,17 @@ public struct GatewayComparison: Codable, Sendable {
     }
   }
 
-  /// The Gateway that has a name at one port with TLS, as `namespace/name`.
+  /// Who has a name at one port: with TLS a Gateway, as `namespace/name`, and without it a route, as `Kind namespace/name`.
   public struct Holder: Codable, Sendable, Hashable {
+    public let isSecure: Bool
     public let host: String
     public let before: String?
     public let after: String?
     /// Afterwards only a wildcard covers the name.
     public let fallsToWildcard: Bool
 
-    public init(host: String, before: String?, after: String?, fallsToWildcard: Bool) {
+    public init(isSecure: Bool, host: String, before: String?, after: String?, fallsToWildcard: Bool) {
+      self.isSecure = isSecure
       self.host = host
       self.before = before
       self.after = after
@@ -85,6 +92,8 @@ public struct GatewayComparison: Codable, Sendable {
 
   public var gains: [Gain] = []
   public var holders: [Holder] = []
+  /// By a route that names the host, one of its pages that no port serves any more.
+  public var closedPages: [String: String] = [:]
   /// The route objects that no gateway serves any more, as `Kind namespace/name`.
   public var withdrawnRoutes: [String] = []
   /// A sentence for each service that is open at a host that was asked about, and guarded at another.

@@ -46,7 +46,7 @@ public struct GatewayListener: Sendable {
   public var role = Role.http
   /// Server names that lead to a TLS server.
   public var serverNames: [ServerNamePattern] = []
-  /// At a port without TLS, the host names of the Gateway API's listeners.
+  /// At a port without TLS, the host names of its servers and listeners.
   package var plainHosts: [String] = []
   /// Names the server in all snapshots: `namespace/gateway/port name`.
   public var server = ""
@@ -81,6 +81,8 @@ public struct GatewayListener: Sendable {
 }
 
 extension GatewayListener {
+  /// The names and wildcards that its Gateways have given it.
+  public var hostNames: [String] { role.isTLS ? serverNames.map(\.text) : plainHosts }
   public var hasIstioGateways: Bool { gateways.count > classes.count }
 
   /// The Gateways that a route passes.

@@ -58,9 +58,10 @@ struct GatewayReview {
     let edited = Set(changed.map(\.key.description))
     let isOfSecrets = changed.allSatisfy { $0.key.kind == .secret }
     var findings = comparison.gains.compactMap { gain -> Finding? in
-      let losses = gain.losses.filter { $0.kind == .accessControl && isVisible($0.namespace) }
+      let losses = gain.losses.filter { $0.keepsClientsOut && isVisible($0.namespace) }
       guard let first = losses.first else { return nil }
-      let unasked = losses.filter { !edited.contains($0.owner) && !isOfSecrets }
+      let setsLogin = gain.login.map(edited.contains) == true
+      let unasked = losses.filter { !edited.contains($0.owner) && !isOfSecrets && !(setsLogin && $0.kind == .login) }
       let lacking = unasked.isEmpty ? "" : ", without " + unasked.map(\.words).joined(separator: " and ")
       let audience = teams.contains(first.namespace) ? "more clients" : gain.audience
       return Finding(

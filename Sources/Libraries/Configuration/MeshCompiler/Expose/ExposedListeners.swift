@@ -35,9 +35,8 @@ struct ExposedListeners {
 
   /// Keeps the host from a wildcard's listener, unless its own namespace has given it a route there.
   private func close(_ route: GatewayAPI.Topology.Route, at listener: inout GatewayListener) {
-    guard listener.role.isHTTPS else { return }
     for host in route.common.hostnames {
-      let names = listener.serverNames.map(\.text).filter { HostName.covers($0, host) }
+      let names = listener.hostNames.filter { HostName.covers($0, host) }
       if names.isEmpty || names.contains(host) { continue }
       guard let index = listener.table.ports[0].owner(of: host) else {
         let name = "\(host):\(listener.port)"

@@ -1,11 +1,9 @@
-import MeshObjects
 import Primitives
 import SnapshotModel
 
 /// Joins the listeners that both APIs have on one port of a gateway. With TLS, the server name chooses among them. Without it they
 /// become one listener, in which a host belongs to the API that names it more precisely.
 struct SharedPorts {
-  let servers: IstioServers
   /// Where the gateway listens.
   let addresses: [String]
   let teams: Set<String>
@@ -38,7 +36,7 @@ struct SharedPorts {
 
   private func merge(_ istio: GatewayListener, _ added: GatewayListener) -> GatewayListener {
     let theirs = istio.table.ports.flatMap(\.virtualHosts)
-    let named = namesOfIstio(within: added.plainHosts, theirs, port: istio.port)
+    let named = namesOfIstio(within: added.plainHosts, servers: istio.plainHosts, theirs)
     let ofGatewayAPI = HostSet(added.plainHosts, except: named)
     var merged = istio
     var table = VirtualHostTable()
@@ -53,6 +51,7 @@ struct SharedPorts {
     for name in named { table.add(name: "\(name):\(istio.port)", domains: [name], content: Lazy(HostRoutes([]))) }
     merged.table.ports = [table.portTable(istio.port)]
     merged.gateways = added.gateways + istio.gateways
+    merged.plainHosts += added.plainHosts
     merged.classes = added.classes
     merged.podLabels = added.podLabels
     merged.isAtMovingAddress = added.isAtMovingAddress
@@ -62,12 +61,12 @@ struct SharedPorts {
   }
 
   /// The names within the listeners' wildcards that Istio's servers have, or its routes unless they are a team's.
-  private func namesOfIstio(within listeners: [String], _ virtualHosts: [VirtualHost], port: UInt16) -> [String] {
+  private func namesOfIstio(within listeners: [String], servers: [String], _ virtualHosts: [VirtualHost]) -> [String] {
     let wildcards = HostSet(listeners.filter { $0.hasPrefix("*") })
     let routed = virtualHosts.filter { host in
       wildcards.covers(host.domains[0]) && host.routes.contains { !teams.contains($0.origin?.namespace ?? "") }
     }
-    let names = servers.on(port).flatMap(\.hosts).filter(wildcards.covers) + routed.flatMap(\.domains)
+    let names = servers.filter(wildcards.covers) + routed.flatMap(\.domains)
     return Set(names).subtracting(listeners).sorted()
   }
 }

@@ -58,19 +58,15 @@ public struct Exposure: Sendable {
 
   static func entryDomain(of namespace: String) -> String { ".\(namespace)\(entryDomain)" }
 
-  /// The ServiceEntry of an address. Hosts with the same target share it. It lies with the nodes' gateways, where a
-  /// hardened cluster permits endpoints on loopback.
-  ///
-  /// - Parameter isForOwnGateways: a host of the namespace has gateways of its own, which have to see it too.
-  func entry(isForOwnGateways: Bool) -> Document? {
+  /// The ServiceEntry of an address. Hosts with the same target share it.
+  func entry(in place: String) -> Document? {
     guard kind == .address else { return nil }
-    let place: String = isForOwnGateways ? namespace : GatewayDefinition.defaultNamespace
     let own = YAMLNode.map([("number", .number(Int(port))), ("name", .text("http")), ("protocol", .text("HTTP"))])
     return Self.document(
       .serviceEntry, place == namespace ? entryName : "\(entryName).\(namespace)", in: place,
       [
         ("hosts", .texts([backendHost])),
-        ("exportTo", .texts([place, GatewayDefinition.defaultNamespace].removingRepeats())),
+        ("exportTo", .texts([namespace, GatewayDefinition.defaultNamespace].removingRepeats())),
         ("ports", .list([own])), ("resolution", .text(AddressForm.isAddress(service) ? "STATIC" : "DNS")),
         ("endpoints", .list([.map([("address", .text(service))])])),
       ])

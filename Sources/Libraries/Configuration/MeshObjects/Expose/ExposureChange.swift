@@ -79,8 +79,9 @@ public struct ExposureChange: Sendable {
     let move = IstioHostMove(host, among: objects)
     refusals += move.obstacles.removingRepeats().map {
       "\(host.host) moves to the Gateway API, and expose cannot carry over \($0); "
-        + "take that edit out and make it again afterwards, or change the host with mesh-node edit"
+        + "it is served as before, so change its objects with mesh-node edit"
     }
+    if move.obstacles.isEmpty { remarks.append("\(host.host) moves from Istio's objects to those of the Gateway API") }
     bridge += move.bridge.map { ($0.key, $0.tree.yaml) }
     for document in move.documents { write(document) }
     for key in keys(onlyOf: host) where key != host.certificate {
@@ -111,10 +112,12 @@ public struct ExposureChange: Sendable {
     for gain in comparison.gains {
       let given = gain.gateways.compactMap { options[$0] }.first
       // A name that leaves a wildcard is not meant to keep its settings.
-      let losses = gain.losses.filter { $0.kind == .accessControl || given != nil }
+      let losses = gain.losses.filter { $0.keepsClientsOut || given != nil }
       let unasked = losses.filter { loss in
         if loss.kind == .removal(header: "authorization"), given?.removed.contains(.passwords) == true { return false }
-        return !asked.contains(loss.owner) && (loss.namespace == namespace || !teams.contains(loss.namespace))
+        // A login that the options give a new host replaces that of a wildcard.
+        if loss.kind == .login, given == nil, gain.login.map(asked.contains) == true { return false }
+        return !asked.contains(loss.owner) && !teams.contains(loss.namespace)
       }
       if !unasked.isEmpty {
         let words = unasked.map(\.words).joined(separator: " and ")
@@ -122,7 +125,7 @@ public struct ExposureChange: Sendable {
         refusals.append(
           "\(gain.audience) would reach \(gain.pages) without \(words); "
             + "first make that hold for the HTTPRoute or Gateway \(name) of the Gateway API, or remove it")
-      } else if losses.contains(where: { $0.kind == .accessControl }) {
+      } else if losses.contains(where: { $0.keepsClientsOut }) {
         remarks.append("this opens \(gain.pages) to \(gain.audience)")
       }
     }
@@ -131,8 +134,14 @@ public struct ExposureChange: Sendable {
       if isAttachedToHost(route) {
         refusals.append("\(route) would no longer be served; delete or move it first")
       } else {
-        remarks.append("\(route) is no longer served, because its host gets a listener of its own")
+        let name = objects.keys.contains { $0.description == route } ? route : "the route of an Ingress or a patch"
+        remarks.append("\(name) is no longer served, because its host gets a listener of its own")
       }
+    }
+    let changed = deleted.union(written.map(\.key.description))
+    for (route, url) in comparison.closedPages.sorted(by: <) where !changed.contains(route) && !isAttachedToHost(route) {
+      refusals.append(
+        "\(url) would no longer be served, because expose takes over the whole host; expose it without --path first")
     }
     for host in hosts { judgeHolders(comparison.holders.filter { $0.host == host }) }
     refusals = refusals.removingRepeats()
@@ -153,14 +162,20 @@ public struct ExposureChange: Sendable {
     guard let host = holders.first?.host else { return }
     let name = Exposure.name(of: host)
     let own = "\(namespace)/\(name)"
-    guard written.contains(where: { $0.key.kind == .httpRoute && $0.key.name == name }),
-      !holders.contains(where: { $0.after == own })
-    else { return }
+    guard written.contains(where: { $0.key.kind == .httpRoute && $0.key.name == name }) else { return }
+    let gateway = ObjectKey(kind: .kubernetesGateway, namespace: namespace, name: name)
+    if holders.contains(where: { $0.after == own }) {
+      guard objects[gateway].map(HostListener.all)?.contains(where: { $0.protocol == "HTTP" }) == true,
+        !holders.contains(where: { !$0.isSecure && $0.after.map(isAttachedToHost) == true })
+      else { return }
+      return remarks.append(
+        "http://\(host) does not redirect to HTTPS, because another Gateway has that name or port; see: mesh-node analyze")
+    }
     if !obsolete.isEmpty, holders.contains(where: { $0.before == own }) {
       refusals.append(
         "\(host) would not be served after its move to the Gateway API, because another Gateway has its name or port")
-    } else if let rival = holders.first(where: { $0.after != nil && !$0.fallsToWildcard })?.after {
-      remarks.append("the Gateway \(rival) has \(host), too, and is served in its place")
+    } else if let rival = holders.first(where: { $0.isSecure && $0.after != nil && !$0.fallsToWildcard })?.after {
+      remarks.append("the Gateway \(rival) has \(host), too, and keeps it until that Gateway is removed")
     }
   }
 }

@@ -13,21 +13,17 @@ public struct ExposurePlan: Sendable {
   ///   - variants: by host, what holds in place of `exposure`.
   ///   - issuer: the document of `exposure.issuer`, where the run writes that too.
   ///   - attempts: by host, the time of a retry.
-  ///   - dedicated: the Gateways that have gateways of their own.
   public init(
     _ exposure: Exposure, hosts: [String], variants: [String: Exposure] = [:], issuer: String? = nil,
     retrying attempts: [String: Int64] = [:],
-    among objects: [MeshObject], dedicated: Set<ObjectKey> = []
+    among objects: [MeshObject]
   ) {
     change = ExposureChange(in: exposure.namespace, among: objects)
     if let fresh = issuer.flatMap({ YAMLParser.parse(Array($0.utf8)).documents.first }) {
       change.write(Exposure.Document(key: exposure.issuer, tree: fresh)) { ExposureUpdate.issuer($0, like: fresh) }
     }
     let present: [ExposedHost] = ExposedHost.all(among: objects).filter { $0.namespace == exposure.namespace }
-    let hasOwnGateways: Bool = (hosts + present.map(\.host)).contains {
-      dedicated.contains(ObjectKey(kind: .kubernetesGateway, namespace: exposure.namespace, name: Exposure.name(of: $0)))
-    }
-    addEntry(of: exposure, isForOwnGateways: hasOwnGateways)
+    addEntry(of: exposure)
     for host in hosts {
       add(host, variants[host] ?? exposure, over: present.first { $0.host == host }, retrying: attempts[host])
     }
@@ -53,15 +49,11 @@ public struct ExposurePlan: Sendable {
     change.remarks += policies.remarks
   }
 
-  /// An entry that lies in the other place moves, with the edits of its spec.
-  private mutating func addEntry(of exposure: Exposure, isForOwnGateways: Bool) {
-    guard let fresh = exposure.entry(isForOwnGateways: isForOwnGateways) else { return }
-    var tree: YAMLNode = fresh.tree
-    if let key = exposure.entry(isForOwnGateways: !isForOwnGateways)?.key, key != fresh.key, let former = change.own(key) {
-      tree = tree.setting("spec", to: former.tree["spec"]?.setting("exportTo", to: tree["spec"]?["exportTo"]))
-      change.drop([key])
-    }
-    change.write(Exposure.Document(key: fresh.key, tree: tree)) { $0.tree }
+  /// A new entry lies with the nodes' gateways, where a hardened cluster permits endpoints on loopback. One of an earlier version
+  /// stays in the host's namespace, whose DestinationRules hold for it.
+  private mutating func addEntry(of exposure: Exposure) {
+    let entries = [exposure.namespace, GatewayDefinition.defaultNamespace].compactMap(exposure.entry)
+    if let entry = entries.first(where: { change.own($0.key) != nil }) ?? entries.last { change.write(entry) { $0.tree } }
   }
 
   /// What the run would do to the routes that it does not name.

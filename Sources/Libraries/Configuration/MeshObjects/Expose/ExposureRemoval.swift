@@ -25,16 +25,17 @@ public struct ExposureRemoval: Sendable {
   }
 
   private mutating func remove(_ host: ExposedHost, after trial: GatewayComparison?) {
-    let heir = trial?.holders.first { holder in
-      holder.before == "\(host.namespace)/\(host.gateway.name)" && holder.after != nil
+    let names = change.own(host.gateway).map(Exposure.hosts) ?? []
+    let falls = trial?.holders.contains { holder in
+      names.contains(where: { HostName.covers($0, holder.host) }) && holder.before != holder.after
         && (holder.fallsToWildcard || trial?.gains.contains { $0.host == holder.host } == true)
     }
     var keys = change.keys(onlyOf: host)
-    if let heir = heir?.after, !host.isClosed, let gateway = change.own(host.gateway) {
+    if falls == true, !host.isClosed, let gateway = change.own(host.gateway) {
       close(host, like: gateway)
       keys.removeAll { $0.kind == .kubernetesGateway }
       change.remarks.append(
-        "\(host.host) stays closed, because the Gateway \(heir) would get its requests; to hand it over, run this command again"
+        "\(host.host) stays closed, because another Gateway would get its requests; to hand it over, run this command again"
       )
     }
     change.drop(keys + [false, true].map { HostPolicy.secret(of: host.host, in: host.namespace, isOfPasswords: $0) })

@@ -20,7 +20,7 @@ struct HostPolicyPlan {
     self.host = host
     self.objects = objects
     let others = otherLogins
-    if options.changesLogin || options.passwords != nil, let other = others.first {
+    if options.changesLogin || options.passwords != nil, let other = others.first(where: Self.isForWholeTarget) {
       refusals.append("\(other.key) is the login of \(host), and expose has not written it; delete it first")
     }
     let login: YAMLNode? = self.login()
@@ -51,6 +51,11 @@ struct HostPolicyPlan {
       return object.key != key(.login)
         && login.targets.contains { $0.name == gateway.name && [.kubernetesGateway, .httpRoute].contains($0.kind) }
     }.sorted { $0.key < $1.key }
+  }
+
+  private static func isForWholeTarget(_ policy: MeshObject) -> Bool {
+    guard case .securityPolicy(let login) = policy.spec else { return false }
+    return login.targets.contains { $0.kind == .kubernetesGateway || $0.section == nil }
   }
 
   private func stored(_ policy: HostPolicy) -> YAMLNode? {

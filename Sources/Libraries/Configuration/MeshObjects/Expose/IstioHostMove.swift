@@ -20,6 +20,11 @@ struct IstioHostMove {
     let service = objects[host.route]?.tree
     check(service?["spec"], has: ["hosts", "gateways", "http", "exportTo"], in: host.route)
     if DocumentTree(service)["spec"]["gateways"].texts.count > 1 { obstacles.append("the further gateways of \(host.route)") }
+    if listeners.contains(where: { $0["tls"] == nil }),
+      service?.nodes(at: ["spec", "http"]).first.map(Self.isRedirect) == false
+    {
+      obstacles.append("the pages that \(host.route) serves without TLS")
+    }
     let rules = service.map(ExposedRoute.rules)?.map { rule(like: $0) } ?? []
     for document in fresh where document.key.kind != .certificate {
       guard document.key.kind == .httpRoute else {
@@ -103,7 +108,8 @@ struct IstioHostMove {
       in: host.route)
     check(old["rewrite"], has: strips ? ["uri", "authority"] : ["authority"], in: host.route)
     check(old["redirect"], has: ["scheme", "authority", "port", "redirectCode"], in: host.route)
-    var rule = YAMLNode.map([]).setting("name", to: old["name"]).setting("matches", to: path.map(ExposedRoute.matches))
+    var rule = YAMLNode.map([]).setting("name", to: path == nil ? nil : old["name"]).setting(
+      "matches", to: path.map(ExposedRoute.matches))
     rule = rule.putting(.list(old.nodes(at: ["route"]).map { backend(like: $0) }), at: ["backendRefs"])
     rule = ExposedRoute.stripping(strips, rule.putting(old["timeout"], at: ["timeouts", "request"]))
     rule = ExposedRoute.changing("URLRewrite", at: ["urlRewrite", "hostname"], of: rule) { _ in old["rewrite"]?["authority"] }

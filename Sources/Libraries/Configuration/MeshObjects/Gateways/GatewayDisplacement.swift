@@ -52,7 +52,7 @@ package enum GatewayDisplacement {
         severity: .warning, code: Finding.Code.conflictingGateways, object: loss.taker.description, path: .spec,
         reason:
           "the listener \(name) of \(owner) would no longer be served: it cannot share port \(loss.port) with this object",
-        hint: "give the two different hosts and names and the same protocol, or use another port")
+        hint: "give the two different hosts and names, the same protocol and no bind, or use another port")
       finding.displaced = owner
       return finding
     }

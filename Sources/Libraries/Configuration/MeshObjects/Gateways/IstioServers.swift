@@ -66,5 +66,5 @@ package struct IstioServers {
 
 extension Gateway.Server {
   /// In lower case, and without the namespaces that may use them.
-  var bareHosts: [String] { hosts.map { $0.split(separator: "/").last?.lowercased() ?? $0 } }
+  package var bareHosts: [String] { hosts.map { $0.split(separator: "/").last?.lowercased() ?? $0 } }
 }

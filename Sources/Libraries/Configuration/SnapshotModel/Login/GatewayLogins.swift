@@ -107,6 +107,12 @@ public struct GatewayLogins: Sendable, Hashable {
     pattern.hasPrefix("*") ? name.hasSuffix(pattern.dropFirst()) : pattern == name
   }
 
+  /// The policy on a rule or its route, which may be one that opens it.
+  public func policy(on origin: RouteOrigin) -> Int? {
+    targets[Target(kind: origin.kind, namespace: origin.namespace, name: origin.name, rule: origin.rule)]
+      ?? targets[Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)]
+  }
+
   /// Nil where the request needs no login.
   ///
   /// - Parameters:
@@ -114,9 +120,8 @@ public struct GatewayLogins: Sendable, Hashable {
   ///   - host: the domain of its virtual host, or else its own host, in lower case.
   public func login(of origin: RouteOrigin?, at host: String) -> Int? {
     guard let origin else { return login(ofSitesAt: host, boundTo: nil) }
-    let rule = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name, rule: origin.rule)
     let route = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)
-    if let own = targets[rule] ?? targets[route] {
+    if let own = policy(on: origin) {
       // The team's root could hand itself the tokens of another's login, by a header of the response.
       if let root = origin.root, root.namespace != origin.namespace, teams.contains(root.namespace) { return Self.conflicting }
       return all[own].isOpen ? nil : own

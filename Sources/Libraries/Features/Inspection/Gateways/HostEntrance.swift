@@ -40,6 +40,17 @@ final class HostEntrance {
     "Gateway\(listener.classes.isEmpty ? "" : ".gateway.networking.k8s.io") \(listener.gateways[0])"
   }
 
+  /// As in `GatewayComparison.Holder`.
+  var holder: String? { listener.role.isTLS ? listener.gateways.first : routes.last?.origin?.object }
+
+  /// A plain port for all names is so common that it counts only where it would serve this one.
+  var isOfWildcard: Bool {
+    let names = listener.hostNames
+    if names.contains(host) { return false }
+    return listener.role.isTLS || routes.contains { !$0.onlyRedirectsToHTTPS }
+      || names.contains { $0.hasPrefix("*.") && host.hasSuffix($0.dropFirst()) }
+  }
+
   /// Nil where no route takes the request.
   func page(_ probe: Probe) -> Page? {
     work += 1
@@ -65,10 +76,16 @@ final class HostEntrance {
     page.targets = route.destinations.map { $0.clusterName + path }
     page.isServed = route.refusalStatus == nil && login != GatewayLogins.conflicting
     if case .redirect = route.action { page.isServed = false }
-    if let login, login != GatewayLogins.conflicting, let found = listener.access.logins?[login] {
-      page.guards.append(PageGuard(.login(found), of: "SecurityPolicy \(found.policy)"))
+    let required = login.flatMap { $0 == GatewayLogins.conflicting ? nil : listener.access.logins?[$0] }
+    let opening = route.origin.flatMap { listener.access.logins?.policy(on: $0) }.flatMap { listener.access.logins?[$0] }
+    page.login = (required ?? opening).map { "SecurityPolicy \($0.policy)" }
+    if let required, let name = page.login { page.guards.append(PageGuard(.login(required), of: name)) }
+    let rules = policies(of: owner).filter { found in
+      guard case .denial(let rule) = found.check, rule.isListOfUsers else { return true }
+      return required?.oidc != nil || required?.problem != nil
     }
-    page.guards += ofListener + policies(of: owner) + filters(on: names, passing: page.gateways)
+    if required == nil, Self.demandClaims(rules) { page.isServed = false }
+    page.guards += ofListener + rules + filters(on: names, passing: page.gateways)
     page.guards += Self.checks(of: route).map { [name = page.route] in PageGuard($0, of: name) }
     if let policy = listener.responses?.policy(on: route.origin, of: owner, host: Self.sample(of: host), after: nil) {
       page.guards.append(PageGuard(.responses, of: "BackendTrafficPolicy \(policy.name)"))
@@ -100,6 +117,18 @@ final class HostEntrance {
   }
 
   // MARK: Guards
+
+  /// Whether they refuse everyone for the lack of a claim that no token can bring.
+  private static func demandClaims(_ guards: [PageGuard]) -> Bool {
+    var demands = false
+    for found in guards {
+      if case .token = found.check { return false }
+      guard case .denial(let rule) = found.check, !rule.matchesEverything else { continue }
+      let rest = rule.given { if case .claim = $0.attribute { $0.any.isEmpty } else { nil } }
+      demands = demands || rest?.matchesEverything == true
+    }
+    return demands
+  }
 
   private static func checks(of route: Route) -> [PageGuard.Check] {
     var checks = (route.authorizers + route.destinations.flatMap(\.authorizers)).map {

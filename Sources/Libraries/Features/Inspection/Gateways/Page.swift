@@ -8,6 +8,8 @@ struct Page {
   /// Of its virtual host.
   var domain: String = ""
   var guards: [PageGuard] = []
+  /// The SecurityPolicy that guards or opens it.
+  var login: String?
   /// False where the gateway only refuses or redirects.
   var isServed: Bool = false
   var services: [String] = []
@@ -18,6 +20,15 @@ struct Page {
     var owners: Set<String> = []
     let conditions = guards.filter { !$0.conditions.isEmpty && owners.insert($0.owner).inserted }.flatMap(\.conditions)
     return conditions.isEmpty ? "everyone" : "everyone \(conditions.joined(separator: " and "))"
+  }
+
+  /// The page with the guards that it would need at another path.
+  func moved(from old: Probe, to new: Probe) -> Page {
+    let shared = zip(old.shownPath.reversed(), new.shownPath.reversed()).prefix { $0 == $1 }.count
+    let prefix = Array(new.shownPath.dropLast(shared))
+    var page = self
+    if !prefix.isEmpty { page.guards = guards.map { $0.mounted(at: prefix) } }
+    return page
   }
 
   /// The guards of an earlier page that this one lacks.

@@ -46,12 +46,23 @@ struct PageGuard: Hashable {
     }
   }
 
+  /// The same guard for pages that are published below a prefix.
+  func mounted(at prefix: [UInt8]) -> PageGuard {
+    switch check {
+    case .denial(let rule): PageGuard(.denial(rule.mounted(at: prefix)), of: owner)
+    case .provider(let name, let rule): PageGuard(.provider(name, rule.mounted(at: prefix)), of: owner)
+    case .allowance(let rules): PageGuard(.allowance(rules.map { $0.mounted(at: prefix, onlyExceptions: true) }), of: owner)
+    default: self
+    }
+  }
+
   var loss: GatewayComparison.Loss {
     let (kind, name): (GatewayComparison.Loss.Kind, String) =
       switch check {
       case .https: (.accessControl, "the redirect to HTTPS")
       case .clientCertificate: (.accessControl, "the check of client certificates")
-      case .login: (.accessControl, "the login")
+      case .login: (.login, "the login")
+      case .denial(let rule) where rule.isListOfUsers: (.login, "the list of users")
       case .denial, .allowance: (.accessControl, "the rules")
       case .provider, .authorizer: (.accessControl, "the authorizer")
       case .token: (.accessControl, "the check of tokens")
@@ -74,6 +85,7 @@ struct PageGuard: Hashable {
         .compactMap(\.self)
     case .denial(let rule):
       let exempt = (rule.sources.joined() + rule.conditions).filter(\.any.isEmpty).flatMap(\.none).map { "\($0)" }
+      if rule.isListOfUsers, !exempt.isEmpty { return ["with the address or group \(Self.list(exempt))"] }
       return ["whom \(owner) admits" + (exempt.isEmpty ? "" : " (\(Self.list(exempt)))")]
     case .allowance, .provider, .token, .authorizer: return ["whom \(owner) admits"]
     case .filter(_, let effects): return effects.mayGuard ? ["whom \(owner) admits"] : []

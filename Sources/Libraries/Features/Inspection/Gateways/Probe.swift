@@ -11,8 +11,8 @@ struct Probe: Hashable {
   let condition: RouteMatch
 
   /// A probe at and below the path of each rule, with each condition that can hold there; nil for more than `limit`.
-  static func all(for routes: [Route], limit: Int) -> [Probe]? {
-    let matches = Set(routes.flatMap(\.matches) + [RouteMatch()])
+  static func all(for routes: [Route], after earlier: [Route] = [], limit: Int) -> [Probe]? {
+    let matches = Set((earlier + routes).flatMap(\.matches) + [RouteMatch()])
     let ordered = Set(matches.flatMap(paths)).sorted { $0.lexicographicallyPrecedes($1) }
     var probes = ordered.map { Probe(path: $0, condition: RouteMatch()) }
     for match in matches where match.condition != RouteMatch() {
@@ -21,7 +21,7 @@ struct Probe: Hashable {
       probes += below.map { Probe(path: $0, condition: match.condition) }
       if probes.count > limit { return nil }
     }
-    let mounts = Set(routes.flatMap(mounts))
+    let mounts = Set(routes.flatMap(mounts)).subtracting(earlier.flatMap(mounts))
     guard mounts.count * probes.count <= limit else { return nil }
     // Behind a rewrite, each page of the application has a second path.
     let mounted = mounts.flatMap { mount in
@@ -34,25 +34,28 @@ struct Probe: Hashable {
 
   /// For people, who know that a path stands for those below it.
   var shownPath: [UInt8] {
-    let bare = path.last == ASCII.asterisk ? path.dropLast() : path[...]
+    let bare = path.suffix(2) == [ASCII.slash, ASCII.asterisk] ? path.dropLast() : path[...]
     return Array(bare.count > 1 && bare.last == ASCII.slash ? bare.dropLast() : bare)
   }
 
   private static func paths(of match: RouteMatch) -> [[UInt8]] {
     let start = match.literalStart
     if case .exact = match.path { return [start] }
-    return [start, start + rest] + (start.last == ASCII.slash ? [] : [start + [ASCII.slash] + rest])
+    if start.last == ASCII.slash { return [start, start + rest] }
+    if case .prefix = match.path { return [start, start + rest, start + [ASCII.slash] + rest] }
+    return [start, start + [ASCII.slash] + rest]
   }
 
   private struct Mount: Hashable {
     let outer: [UInt8]
     let inner: [UInt8]
+    let services: [String]
   }
 
   private static func mounts(of route: Route) -> [Mount] {
     guard case .replace(let replacement)? = route.rewrite?.uri else { return [] }
     func bare(_ path: [UInt8]) -> [UInt8] { path.last == ASCII.slash ? path.dropLast() : path }
-    return route.matches.map { Mount(outer: bare($0.literalStart), inner: bare(replacement)) }
+    return route.matches.map { Mount(outer: bare($0.literalStart), inner: bare(replacement), services: route.services) }
   }
 }
 

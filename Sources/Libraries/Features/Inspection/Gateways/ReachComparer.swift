@@ -4,6 +4,9 @@ import SnapshotModel
 public struct ReachComparer {
   private typealias Entrances = [GatewayPortTable.Place: HostEntrance]
 
+  /// For each place, parallel to the probes.
+  private typealias Pages = [GatewayPortTable.Place: [Page?]]
+
   /// The routes, rules and guards that one comparison looks at, since other changes wait for it. A host of `expose` takes
   /// about fifty.
   private static let workMax: Int = 500_000
@@ -12,10 +15,14 @@ public struct ReachComparer {
   private let before: GatewayPortTable
   private let after: GatewayPortTable
   private let hosts: [String]
+  private let ignored: Set<String>
   private var work: Int = 0
 
-  /// - Parameter concerned: the names and wildcards that the change can bear on.
-  public init(_ versions: [GatewayVersions], hosts concerned: [String]) {
+  /// - Parameters:
+  ///   - concerned: the names and wildcards that the change can bear on.
+  ///   - ignored: namespaces whose routes have no say in it.
+  public init(_ versions: [GatewayVersions], hosts concerned: [String], ignoring ignored: Set<String> = []) {
+    self.ignored = ignored
     before = GatewayPortTable(versions, \.before)
     after = GatewayPortTable(versions, \.after)
     let set = HostSet(concerned)
@@ -26,68 +33,92 @@ public struct ReachComparer {
   private mutating func compare(_ host: String) {
     let old = before.entrances(of: host)
     let new = after.entrances(of: host)
-    var pages: [GatewayComparison.Gain: Set<String>] = [:]
-    let abandoned = old.filter { place, entrance in
-      entrance.listener.role.isTLS ? entrance.listener.gateways != new[place]?.listener.gateways : new[place] == nil
-    }
-    for (place, entrance) in new where !entrance.routes.isEmpty {
-      // A host that moves to another port or address has to bring its guards along.
-      let moved = abandoned.filter { other, former in
-        other != place && former.listener.role.isTLS == entrance.listener.role.isTLS
-          && entrance.listener.gateways != old[place]?.listener.gateways
+    addHolders(of: host, old, new)
+    let earlier = old.filter { !routes(at: [$0.value]).isEmpty }
+    if earlier.isEmpty { return }
+    guard let probes = Probe.all(for: routes(at: new.values), after: routes(at: earlier.values), limit: Self.workMax - work),
+      let oldPages = pages(at: earlier, probes),
+      let newPages = pages(at: new.filter { earlier[$0.key] != nil || !routes(at: [$0.value]).isEmpty }, probes)
+    else { return result.isComplete = false }
+    var ways: [RouteMatch: [String: [(place: GatewayPortTable.Place, probe: Probe, page: Page)]]] = [:]
+    for (place, all) in oldPages.sorted(by: { $0.key < $1.key }) {
+      for case (let index, let page?) in all.enumerated() {
+        for target in page.targets {
+          ways[probes[index].condition, default: [:]][target, default: []].append((place, probes[index], page))
+        }
+        guard page.isServed, page.domain == host, !newPages.values.contains(where: { $0[index]?.isServed == true }) else {
+          continue
+        }
+        result.closedPages[page.route] = result.closedPages[page.route] ?? old[place]?.url(probes[index].shownPath)
       }
-      for former in [old[place]].compactMap(\.self) + moved.values where !former.routes.isEmpty {
-        compare(former, entrance, of: host, into: &pages)
+    }
+    var urls: [GatewayComparison.Gain: Set<String>] = [:]
+    for (place, entrance) in new {
+      let origins = [place] + Self.abandoned(for: place, old, new)
+      for case (let index, let page?) in (newPages[place] ?? []).enumerated() {
+        let probe = probes[index]
+        var formers = origins.compactMap { oldPages[$0]?[index] }
+        // A further path or port to a page must not be more open than all that led there before.
+        for target in page.targets where !formers.contains(where: { $0.targets.contains(target) }) {
+          let known = (ways[probe.condition]?[target] ?? []).filter { $0.place == place || $0.page.domain == host }
+          let needed = known.map { $0.page.moved(from: $0.probe, to: probe) }
+          if needed.allSatisfy({ !page.losses(since: $0).isEmpty }) { formers += needed.prefix(1) }
+        }
+        for former in formers {
+          let losses = page.losses(since: former)
+          if losses.isEmpty { continue }
+          var gain = GatewayComparison.Gain(host: host, audience: page.audience, losses: losses, gateways: former.gateways)
+          gain.login = page.login
+          urls[gain, default: []].insert(entrance.url(probe.shownPath))
+        }
       }
     }
-    let gains = pages.map { found, urls in
+    add(urls)
+  }
+
+  private func routes(at entrances: some Sequence<HostEntrance>) -> [Route] {
+    entrances.flatMap(\.routes).filter { !ignored.contains($0.origin?.namespace ?? "") }
+  }
+
+  /// Nil where that takes too much work.
+  private mutating func pages(at entrances: Entrances, _ probes: [Probe]) -> Pages? {
+    var found: Pages = [:]
+    for (place, entrance) in entrances {
+      for probe in probes {
+        guard work + entrance.work < Self.workMax else { return nil }
+        found[place, default: []].append(entrance.page(probe))
+      }
+      work += entrance.work
+    }
+    return found
+  }
+
+  /// The places that the host leaves while it comes to this one. It has to bring their guards along.
+  private static func abandoned(for place: GatewayPortTable.Place, _ old: Entrances, _ new: Entrances) -> [GatewayPortTable
+    .Place]
+  {
+    guard let listener = new[place]?.listener, listener.gateways != old[place]?.listener.gateways else { return [] }
+    return old.filter { other, former in
+      other != place && former.listener.role.isTLS == listener.role.isTLS
+        && (listener.role.isTLS ? former.listener.gateways != new[other]?.listener.gateways : new[other] == nil)
+    }.map(\.key)
+  }
+
+  private mutating func add(_ urls: [GatewayComparison.Gain: Set<String>]) {
+    let gains = urls.map { found, own in
       var gain = found
-      gain.urls = urls.sorted()
+      gain.urls = own.sorted()
       return gain
     }
     result.gains += gains.sorted { ($0.pages, $0.audience) < ($1.pages, $1.audience) }
-    addHolders(of: host, old, new)
-  }
-
-  private mutating func compare(
-    _ old: HostEntrance, _ new: HostEntrance, of host: String, into pages: inout [GatewayComparison.Gain: Set<String>]
-  ) {
-    defer { work += old.work + new.work }
-    guard let probes = Probe.all(for: old.routes + new.routes, limit: Self.workMax - work) else {
-      return result.isComplete = false
-    }
-    var found: [(probe: Probe, old: Page?, new: Page?)] = []
-    var byTarget: [RouteMatch: [String: [Page]]] = [:]
-    for probe in probes {
-      guard work + old.work + new.work < Self.workMax else { return result.isComplete = false }
-      let former = old.page(probe)
-      found.append((probe, former, new.page(probe)))
-      guard let former else { continue }
-      for target in former.targets { byTarget[probe.condition, default: [:]][target, default: []].append(former) }
-    }
-    for case (let probe, let former, let page?) in found {
-      // A second path to a page must not be more open than all that led there before.
-      let ways = page.targets.filter { former?.targets.contains($0) != true }.compactMap { byTarget[probe.condition]?[$0] }
-      let bypassed = ways.filter { $0.allSatisfy { !page.losses(since: $0).isEmpty } }.map { $0[0] }
-      for earlier in [former].compactMap(\.self) + bypassed {
-        let losses = page.losses(since: earlier)
-        if losses.isEmpty { continue }
-        let gain = GatewayComparison.Gain(host: host, audience: page.audience, losses: losses, gateways: earlier.gateways)
-        pages[gain, default: []].insert(new.url(probe.shownPath))
-      }
-    }
   }
 
   private mutating func addHolders(of host: String, _ old: Entrances, _ new: Entrances) {
-    func server(_ entrance: HostEntrance?) -> GatewayListener? {
-      entrance?.listener.role.isTLS == true ? entrance?.listener : nil
-    }
-    for place in Set(old.keys).union(new.keys).sorted() where server(old[place]) != nil || server(new[place]) != nil {
-      let next = server(new[place])
+    for place in Set(old.keys).union(new.keys).sorted() {
       result.holders.append(
         GatewayComparison.Holder(
-          host: host, before: server(old[place])?.gateways.first, after: next?.gateways.first,
-          fallsToWildcard: next?.serverNames.contains(ServerNamePattern(host)) == false))
+          isSecure: (new[place] ?? old[place])?.listener.role.isTLS == true, host: host, before: old[place]?.holder,
+          after: new[place]?.holder, fallsToWildcard: new[place]?.isOfWildcard == true))
     }
   }
 
@@ -117,7 +148,7 @@ public struct ReachComparer {
 
   private func pages(of host: String, leadingTo services: Set<String>?) -> [(service: String, page: Page)] {
     after.entrances(of: host).sorted { $0.key < $1.key }.flatMap { _, entrance -> [(service: String, page: Page)] in
-      let routes = entrance.routes.filter { services?.isDisjoint(with: $0.services) != true }
+      let routes = routes(at: [entrance]).filter { services?.isDisjoint(with: $0.services) != true }
       let probes = routes.isEmpty ? [] : Probe.all(for: routes, limit: Self.workMax) ?? []
       return probes.compactMap(entrance.page).flatMap { page in page.services.map { ($0, page) } }
     }

@@ -16,6 +16,32 @@ extension AuthorizationRule {
       sources: sources, operations: possible.contains([]) ? [] : possible, conditions: conditions, origin: origin)
   }
 
+  /// Whether it judges only those whom a provider has logged in.
+  var isListOfUsers: Bool {
+    conditions.contains { $0.attribute == .requestPrincipal && $0.any == [.present] && !$0.none.isEmpty }
+  }
+
+  func mounted(at prefix: [UInt8], onlyExceptions: Bool = false) -> AuthorizationRule {
+    func mounted(_ value: ValueMatch) -> ValueMatch {
+      switch value {
+      case .exact(let path): .exact(prefix + path)
+      case .prefix(let path): .prefix(prefix + path)
+      case .template(let template): .template(PathTemplate(parts: [.text(prefix)] + template.parts, tail: template.tail))
+      default: value
+      }
+    }
+    var rule = self
+    rule.operations = operations.map { tests in
+      tests.map { test in
+        guard test.attribute == .path else { return test }
+        return onlyExceptions
+          ? AttributeTest(.path, any: test.any, none: test.none.map(mounted))
+          : AttributeTest(.path, any: test.any.map(mounted), none: test.none)
+      }
+    }
+    return rule
+  }
+
   var matchesEverything: Bool { sources.isEmpty && operations.isEmpty && conditions.isEmpty }
 
   /// Whether the other rule matches every call that this one matches.

@@ -10,8 +10,10 @@ public struct GatewayPreviewRequest: Codable, Sendable {
   let sources: [ConfigSource]
   let deleted: [ObjectKey]
   let hosts: [String]
+  let namespace: String
 
-  public init(writing sources: [ConfigSource], deleting deleted: [ObjectKey], hosts: [String]) {
+  public init(writing sources: [ConfigSource], deleting deleted: [ObjectKey], hosts: [String], in namespace: String) {
+    self.namespace = namespace
     self.sources = sources
     self.deleted = deleted
     self.hosts = hosts
@@ -20,6 +22,7 @@ public struct GatewayPreviewRequest: Codable, Sendable {
 
 public struct GatewayPreviewAnswer: Codable, Sendable {
   public let comparison: GatewayComparison
+  /// Without the hosts' own.
   public let teams: [String]
   /// The nodes that would not serve a new Gateway, because their version gives its port to Istio's. This goes in 0.5.0.
   public var olderNodes: [String] = []
@@ -44,9 +47,9 @@ struct GatewayPreview {
     var decoded = await node.snapshots.decoded
     let objects = decoded.objects(of: view.control, secrets: node.cluster.secrets)
     let versions = run.versions(of: objects, writing: changeSet.objects, deleting: request.deleted)
-    var answer = GatewayPreviewAnswer(
-      comparison: ReachComparer(versions, hosts: request.hosts).resultAmongAllHosts,
-      teams: view.control.rights.teamNames.sorted())
+    let teams = view.control.rights.teamNames.subtracting([request.namespace])
+    let comparer = ReachComparer(versions, hosts: request.hosts, ignoring: teams)
+    var answer = GatewayPreviewAnswer(comparison: comparer.resultAmongAllHosts, teams: teams.sorted())
     let created = Set(changeSet.objects.map(\.key)).subtracting(objects.map(\.key))
     let listeners = versions.flatMap(\.after.gateways)
     let ports = Set(listeners.filter { !created.isDisjoint(with: $0.keys) }.map(\.port))
