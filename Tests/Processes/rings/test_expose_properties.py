@@ -199,7 +199,9 @@ def test_a_second_mount_passes_no_rule_on_paths(lab):
 def test_https_for_a_plain_site_keeps_its_login_and_its_pages(lab):
     lab.apply(gateway("default/door", "*"), routes("default/old", [A], ["door"], to("site")))
     assert "would no longer be served" in lab.expose(f"blog {A} --path /new")[1] and lab.ask(None, A).status == 200
-    lab.apply(gateway("default/door", A), *login("default/door", target("Gateway", "door"), "boss"))
+    lab.apply(*login("default/door", target("Gateway", "door"), "boss"))
+    assert lab.expose(f"blog {A}")[0] == 1
+    lab.apply(gateway("default/door", A))
     assert lab.expose(f"site {A}")[0] == 1
     code, said = lab.expose(f"site {A} --passwords lee")
     assert code == 0 and "with the password of lee" in said and "does not redirect to HTTPS" in said, said
@@ -232,10 +234,10 @@ def test_a_server_without_its_certificate_keeps_its_name(lab):
 
 
 def test_both_apis_share_a_plain_port_and_keep_their_policies(lab):
+    assert lab.expose(f"site {A} --allow-from {INSIDE} --rate-limit 1/h")[0] == 0
     door = gateway("default/door", "*")
     lab.apply(door, routes("default/all", ["*"], ["door"], to("blog")), *login("default/door", target("Gateway", "door"), "boss"),
               api_gateway("default/edge", {"name": "http", "port": ISTIO_PORT, "hostname": "open.test"}), http_route("default/open", "open.test", rule("/")))
-    assert lab.expose(f"site {A} --allow-from {INSIDE} --rate-limit 1/h")[0] == 0
 
     def statuses(**client):
         return [lab.ask(None, host, **client).status for host in ("other.test", "open.test", A)]

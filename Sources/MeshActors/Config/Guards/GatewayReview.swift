@@ -30,13 +30,13 @@ struct GatewayReview {
     let deleted = decision.deletes.compactMap(key)
     // What the cluster has ordered has the right names, and a thousand orders must not cost a thousand dry runs.
     let touched = (new + (new.map(\.key) + deleted).compactMap { index[$0]?.object }).filter {
-      GatewayObjects.mayContain($0, sites: settings.gatewaySites) && $0.meta.annotations[IssuedSecrets.mark] == nil
+      GatewayObjects.mayMatter($0, sites: settings.gatewaySites) && $0.meta.annotations[IssuedSecrets.mark] == nil
     }
     if touched.isEmpty { return nil }
     let stored = index.all(of: GatewayObjects.kinds)
-    let gateways = (stored.map(\.key) + new.map(\.key)).filter { [.gateway, .kubernetesGateway, .ingress].contains($0.kind) }
+    let gateways = (stored.map(\.object) + new).filter { [.gateway, .kubernetesGateway, .ingress].contains($0.key.kind) }
     let relevant = GatewayObjects(
-      sites: settings.gatewaySites, gateways: gateways.filter { $0.kind == .kubernetesGateway }, in: index)
+      sites: settings.gatewaySites, gateways: gateways.filter { $0.key.kind == .kubernetesGateway }, in: index)
     changed = touched.filter(relevant.contains)
     if gateways.isEmpty || changed.isEmpty { return nil }
     let objects = stored.filter { relevant.contains($0.object) }
@@ -56,12 +56,11 @@ struct GatewayReview {
   private var ofAccess: [Finding] {
     let comparison = ReachComparer(versions, hosts: changed.flatMap(GatewayObjects.hosts)).result
     let edited = Set(changed.map(\.key.description))
-    let isOfSecrets = changed.allSatisfy { $0.key.kind == .secret }
     var findings = comparison.gains.compactMap { gain -> Finding? in
       let losses = gain.losses.filter { $0.keepsClientsOut && isVisible($0.namespace) }
       guard let first = losses.first else { return nil }
       let setsLogin = gain.login.map(edited.contains) == true
-      let unasked = losses.filter { !edited.contains($0.owner) && !isOfSecrets && !(setsLogin && $0.kind == .login) }
+      let unasked = losses.filter { !edited.contains($0.owner) && !(setsLogin && $0.kind == .login) }
       let lacking = unasked.isEmpty ? "" : ", without " + unasked.map(\.words).joined(separator: " and ")
       let audience = teams.contains(first.namespace) ? "more clients" : gain.audience
       return Finding(

@@ -5,22 +5,36 @@ package struct GatewayObjects {
   private let sites: [GatewaySite]
   /// Those of the gateways and of the Gateway API's Gateways, and the root namespace.
   private let namespaces: Set<String>
-  private let hasGatewayAPI: Bool
+  /// By which policies select gateways, or Gateways of the Gateway API.
+  private let labels: [[String: String]]
 
   package static let kinds: Set<ObjectKind> = GatewayDisplacement.kinds.union(LoginAttachments.kinds).union([
     .authorizationPolicy, .requestAuthentication, .envoyFilter, .wasmPlugin, .trafficExtension,
   ])
 
   /// - Parameter gateways: the Gateways of the Gateway API.
-  package init(sites: [GatewaySite], gateways: [ObjectKey], in index: ConfigurationIndex) {
+  package init(sites: [GatewaySite], gateways: [MeshObject], in index: ConfigurationIndex) {
     let usual = GatewayDefinition.nodeDefault
     self.sites = sites + [GatewaySite(name: usual.name, namespace: usual.namespace, labels: usual.publishedLabels, hosts: [])]
-    namespaces = Set(self.sites.map(\.namespace) + gateways.map(\.namespace) + [index.mesh?.rootNamespace].compactMap(\.self))
-    hasGatewayAPI = !gateways.isEmpty
+    namespaces = Set(
+      self.sites.map(\.namespace) + gateways.map(\.key.namespace) + [index.mesh?.rootNamespace].compactMap(\.self))
+    let ofGateways = gateways.compactMap { object -> [String: String]? in
+      guard case .kubernetesGateway(let gateway) = object.spec else { return nil }
+      return GatewayAPI.Placement(gateway, object.key, of: object) { index[$0]?.object }.podLabels
+    }
+    labels = Set(self.sites.map(\.labels)) + ofGateways
   }
 
-  /// The part of `contains` that needs no look at other objects.
-  package static func mayContain(_ object: MeshObject, sites: [GatewaySite]) -> Bool {
+  /// Whether its change may call for a dry run. Most Secrets and ConfigMaps are the applications' own.
+  package static func mayMatter(_ object: MeshObject, sites: [GatewaySite]) -> Bool {
+    switch object.spec {
+    case .secret(let secret): secret.certificateChain != nil
+    case .configMap: [MeshConfiguration.key, GatewayScope.key, AdoptedClasses.key].contains(object.key)
+    default: mayContain(object, sites: sites)
+    }
+  }
+
+  private static func mayContain(_ object: MeshObject, sites: [GatewaySite]) -> Bool {
     switch object.spec {
     case .virtualService(let service): service.hosts.isEmpty || service.gateways.contains { $0 != GatewayName.mesh }
     case .httpRoute(let route): route.common.parents.contains { $0.group == GatewayAPI.group }
@@ -33,8 +47,9 @@ package struct GatewayObjects {
   package func contains(_ object: MeshObject) -> Bool {
     guard Self.mayContain(object, sites: sites) else { return false }
     guard let target = object.policyTarget else { return true }
-    return sites.contains { target.singlesOut($0.labels) }
-      || namespaces.contains(object.key.namespace) && (hasGatewayAPI || !target.isChosen)
+    if labels.contains(where: target.singlesOut) || target.selectedGateway != nil { return true }
+    return namespaces.contains(object.key.namespace)
+      && (!target.isChosen || target.references.contains { $0.kind.hasPrefix("Gateway") })
   }
 
   /// Whether it may keep clients out, or show them a certificate. Without such an object, a dry run finds nothing.
@@ -48,9 +63,11 @@ package struct GatewayObjects {
     }
   }
 
-  /// The hosts that a route can take or give up; `*` for any other object.
+  /// The hosts that an object can take or give up; `*` where it does not name them.
   package static func hosts(concernedBy object: MeshObject) -> [String] {
-    var hosts = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.hostnames ?? []
+    // A listener keeps its names with and without a certificate.
+    if object.key.kind == .secret { return [] }
+    var hosts = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.hostnames ?? Exposure.hosts(of: object)
     if case .virtualService(let service) = object.spec { hosts = service.hosts.map { $0.lowercased() } }
     // A short name stands for the host of a service.
     return hosts.isEmpty || hosts.contains { !$0.contains(".") } ? ["*"] : hosts

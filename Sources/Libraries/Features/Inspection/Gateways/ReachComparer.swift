@@ -10,6 +10,8 @@ public struct ReachComparer {
   /// The routes, rules and guards that one comparison looks at, since other changes wait for it. A host of `expose` takes
   /// about fifty.
   private static let workMax: Int = 500_000
+  /// A service may be guarded under hundreds of names.
+  private static let otherHostsShownMax: Int = 3
 
   public private(set) var result: GatewayComparison = .init()
   private let before: GatewayPortTable
@@ -58,6 +60,11 @@ public struct ReachComparer {
       for case (let index, let page?) in (newPages[place] ?? []).enumerated() {
         let probe = probes[index]
         var formers = origins.compactMap { oldPages[$0]?[index] }
+        if entrance.listener.role.isTLS, oldPages[place]?[index]?.route != page.route {
+          // The clients of a plain page that now redirects to HTTPS come here.
+          let redirecting = newPages.filter { $0.value[index]?.guards.first?.check == .https }
+          formers += redirecting.compactMap { oldPages[$0.key]?[index] }.filter(\.isServed)
+        }
         // A further path or port to a page must not be more open than all that led there before.
         for target in page.targets where !formers.contains(where: { $0.targets.contains(target) }) {
           let known = (ways[probe.condition]?[target] ?? []).filter { $0.place == place || $0.page.domain == host }
@@ -142,7 +149,7 @@ public struct ReachComparer {
         sentences.insert("\(lacking.owner) guards \(service.prefix { $0 != "." }) at \(other), but not at \(host)")
       }
     }
-    whole.unguardedNames = sentences.sorted()
+    whole.unguardedNames = Array(sentences.sorted().prefix(Self.otherHostsShownMax))
     return whole
   }
 
