@@ -210,7 +210,10 @@ public distributed actor ConfigActor: MeshActor {
     )
     .withinQuotas(change, state, configuration)
     .checkingLogins(change, state, configuration, cluster)
-    let review = GatewayReview(of: decision, configuration, settings, cluster.secrets) {
+    let isDeletion = if case .delete = change.operation { true } else { false }
+    let review = GatewayReview(
+      of: decision, configuration, settings, cluster.secrets, refusesLostLogins: isDeletion && state.rights.isHardened
+    ) {
       snapshots.gatewayDryRun(in: cluster.view)
     }
     return decision.adding(review?.findings ?? [], to: change)

@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-from expose_lab import HOSTS, INSIDE, OUTSIDE, SECURE_PORT, ExposeLab, name_of, wildcard_of_team
+from expose_lab import HOSTS, INSIDE, ISSUER, OUTSIDE, SECURE_PORT, ExposeLab, name_of, wildcard_of_team
 from guard_lab import AT_GATEWAY, ISTIO_PORT, api_gateway, gateway, http_route, login, made, routes, rule, target, to, under
 from mesh import eventually
 from objects import stream
@@ -194,6 +194,8 @@ def test_a_second_mount_passes_no_rule_on_paths(lab):
     assert lab.expose(f"site {A}")[0] == 0
     lab.apply(denial("/admin*"))
     assert [lab.expose(f"{service} {A} --path /v2 --strip-path")[0] for service in ("site", "blog", "site")] == [1, 0, 1]
+    lab.apply(denial("/admin*", "/v2/admin*"))
+    assert lab.expose(f"site {A} --path /v2 --strip-path")[0] == 0 and lab.ask(A, A, "/v2/admin").status == 403
 
 
 def test_https_for_a_plain_site_keeps_its_login_and_its_pages(lab):
@@ -270,3 +272,17 @@ def test_a_certificate_for_another_name_is_reported(lab):
     for command in ("analyze", "top", "check"):
         eventually(lambda command=command: words in " ".join(lab.outcome(command)[1].split()), f"{command} names it", 60)
     assert "other.test" in lab.command("certificates")
+
+
+def test_a_hardened_cluster_deletes_no_route_from_under_its_login(lab):
+    assert lab.expose(f"site {A}")[0] == 0
+    lab.apply(*admin_area(A))
+    lab.command("delete", "clusterissuer/away")
+    lab.command("harden", "--yes")
+    try:
+        code, said = lab.outcome("delete", f"httproute/admin-{name_of(A)}")
+        assert code == 1 and "this would open" in said and lab.ask(A, A, "/admin", user="lee").status == 401, said
+        lab.delete(*admin_area(A))
+    finally:
+        lab.command("harden", "--undo")
+        lab.apply(ISSUER)

@@ -71,11 +71,12 @@ struct ConfigurationDecision {
         findings: findings))
   }
 
-  /// Returns this decision with further findings, of which a warning refuses a strict change.
+  /// Returns this decision with further findings, which may refuse the change.
   func adding(_ findings: [Finding], to change: ConfigChange) -> ConfigurationDecision {
     var answer = reply
     answer.findings += findings
-    guard case .apply(_, isStrict: true) = change.operation, findings.contains(where: { $0.severity >= .warning }) else {
+    let leastRefused: Finding.Severity = if case .apply(_, isStrict: true) = change.operation { .warning } else { .error }
+    guard findings.contains(where: { $0.severity >= leastRefused }) else {
       return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
     }
     answer.isAccepted = false

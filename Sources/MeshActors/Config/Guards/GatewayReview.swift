@@ -14,11 +14,13 @@ struct GatewayReview {
   /// The written objects, their earlier versions, and the deleted ones.
   private let changed: [MeshObject]
   private let teams: Set<String>
+  /// A deleted route takes its paths with it, so nothing could keep them closed afterwards.
+  private let refusesLostLogins: Bool
 
   /// Nil for a change that cannot take a guard from a gateway, or give it a certificate.
   init?(
     of decision: ConfigurationDecision, _ index: ConfigurationIndex, _ settings: ReferenceRules.Settings, _ secrets: SecretSeal,
-    dryRun: () -> GatewayDryRun?
+    refusesLostLogins: Bool, dryRun: () -> GatewayDryRun?
   ) {
     func key(_ record: RecordKey) -> ObjectKey? {
       guard let kind = ObjectKind(rawValue: record.kind), GatewayObjects.kinds.contains(kind) else { return nil }
@@ -43,6 +45,7 @@ struct GatewayReview {
     guard (objects.map(\.object) + changed).contains(where: GatewayObjects.mayGuard), let run = dryRun() else { return nil }
     versions = run.versions(of: objects, writing: new, deleting: deleted)
     teams = settings.teams
+    self.refusesLostLogins = refusesLostLogins
   }
 
   var findings: [Finding] { ofAccess + ofCertificates }
@@ -63,6 +66,11 @@ struct GatewayReview {
       let unasked = losses.filter { !edited.contains($0.owner) && !(setsLogin && $0.kind == .login) }
       let lacking = unasked.isEmpty ? "" : ", without " + unasked.map(\.words).joined(separator: " and ")
       let audience = teams.contains(first.namespace) ? "more clients" : gain.audience
+      if refusesLostLogins, let login = unasked.first(where: { $0.kind == .login }) {
+        return Finding(
+          severity: .error, code: Finding.Code.widenedAccess, reason: "this would open \(gain.pages) to \(audience)\(lacking)",
+          hint: "a hardened cluster permits that only if you delete \(login.owner) too, or first")
+      }
       return Finding(
         severity: unasked.isEmpty ? .info : .warning, code: Finding.Code.widenedAccess,
         reason: "this opens \(gain.pages) to \(audience)\(lacking)",

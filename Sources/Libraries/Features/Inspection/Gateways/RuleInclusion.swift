@@ -24,6 +24,7 @@ extension AuthorizationRule {
   func mounted(at prefix: [UInt8], onlyExceptions: Bool = false) -> AuthorizationRule {
     func mounted(_ value: ValueMatch) -> ValueMatch {
       switch value {
+      case .exact(let path) where path.starts(with: prefix), .prefix(let path) where path.starts(with: prefix): value
       case .exact(let path): .exact(prefix + path)
       case .prefix(let path): .prefix(prefix + path)
       case .template(let template): .template(PathTemplate(parts: [.text(prefix)] + template.parts, tail: template.tail))
