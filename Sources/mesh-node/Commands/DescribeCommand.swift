@@ -33,6 +33,7 @@ private struct DescribeCommand {
     case (.service, _, let name?): try summarize("service", name)
     case (.authorizationPolicy, _, let name?): try summarize("authorizationpolicy", name)
     case (_, Command.workloads.name, let name?): try summarize("workload", name)
+    case (_, Command.workloads.name, nil): return try await Command.workloads.run(arguments)
     case (_, Command.members.name, let name): try showNodes(named: name)
     default:
       var query = try Arguments(words, for: .get)

@@ -55,7 +55,7 @@ def test_each_command_has_a_man_page(mesh_node: str, tmp_path: pathlib.Path) -> 
 @pytest.mark.parametrize(("spelling", "released"), [
     ("workload list", "workloads"), ("get -n default pods", "workloads -n default"), ("site list", "sites"), ("top edges", "edges"),
     ("cluster -n default export", "export -n default"), ("cert list --acme", "certificates --acme"), ("node forget none", "forget none"),
-    ("describe vs/bookinfo", "get vs bookinfo"), ("describe vs none", "get vs none")])
+    ("describe vs/bookinfo", "get vs bookinfo"), ("describe vs none", "get vs none"), ("describe pods", "workloads")])
 def test_two_spellings_give_one_result(mesh: Mesh, spelling: str, released: str) -> None:
     new, old = (mesh.attempt(*line.split(), "-o", "json") for line in (spelling, released))
     assert (new.returncode, new.stdout, new.stderr) == (old.returncode, old.stdout, old.stderr) and new.returncode != 2
@@ -76,6 +76,7 @@ def test_get_shows_the_columns_of_the_kind(mesh: Mesh) -> None:
 
     route = row("vs", "bookinfo")
     assert (route["GATEWAYS"], route["HOSTS"]) == ('["bookinfo-gateway"]', '["*"]') and re.fullmatch(r"\d+[sm]", route["AGE"])
+    assert "<unknown>" not in row("svc", "reviews").values()
     assert row("gw").items() >= {"ADDRESS": mesh.addresses["n1"], "PORTS": "8080"}.items()
 
 

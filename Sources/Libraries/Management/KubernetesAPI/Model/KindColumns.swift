@@ -22,7 +22,7 @@ package struct KindColumns {
 
   package func columns(at now: Int64) -> [(head: String, cells: [String])] {
     Column.builtIn(for: resource).filter { !$0.isWide }.map { column in
-      (column.name.uppercased(), documents.map { column.cell(of: $0, at: now).plainText })
+      (column.name.uppercased(), documents.map { column.value($0) == nil ? "" : column.cell(of: $0, at: now).plainText })
     }
   }
 
