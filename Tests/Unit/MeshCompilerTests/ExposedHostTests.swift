@@ -177,6 +177,12 @@ private struct Scene {
       "{type: ResponseHeaderModifier, responseHeaderModifier: {set: [{name: strict-transport-security, value: max-age=9}]}}",
     ]
     var gatewayAPI: [(inout Scene) throws -> Void] = [
+      {
+        try $0.apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: ca}, data: {ca.crt: \(pem("CERTIFICATE"))}}")
+        try $0.edit(
+          .kubernetesGateway, ["spec"], "tls",
+          to: "{frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: ca}]}}}}")
+      },
       { try $0.login("on-listener", "{kind: Gateway, name: \(name), sectionName: https}") },
       { try $0.add(.authorizationPolicy, "named", "targetRefs: [\(gateway)], \(deny)") },
       { try $0.add(.authorizationPolicy, "selected", "selector: {matchLabels: {istio.io/gateway-name: \(name)}}, \(deny)") },

@@ -129,8 +129,8 @@ public struct ExposureChange: Sendable {
         remarks.append("this opens \(gain.pages) to \(gain.audience)")
       }
     }
-    let deleted = Set((obsolete + dropped).map(\.description))
-    for route in comparison.withdrawnRoutes where !deleted.contains(route) {
+    let changed = Set((obsolete + dropped + written.map(\.key)).map(\.description))
+    for route in comparison.withdrawnRoutes where !changed.contains(route) {
       if isAttachedToHost(route) {
         refusals.append("\(route) would no longer be served; delete or move it first")
       } else {
@@ -138,7 +138,6 @@ public struct ExposureChange: Sendable {
         remarks.append("\(name) is no longer served, because its host gets a listener of its own")
       }
     }
-    let changed = deleted.union(written.map(\.key.description))
     for (route, url) in comparison.closedPages.sorted(by: <) where !changed.contains(route) && !isAttachedToHost(route) {
       refusals.append(
         "\(url) would no longer be served, because expose takes over the whole host; expose it without --path first")
