@@ -47,7 +47,7 @@ struct MeshNode {
     do {
       let arguments = try Arguments(words, for: command)
       if let subcommand = arguments.subcommand { name += " \(subcommand.name)" }
-      try arguments.refuseOptionsOfOtherSubcommands(of: command)
+      try arguments.reportOptionsOfOtherSubcommands(of: command)
       if arguments.flag("help") {
         Terminal.line(Help.command(command, arguments.subcommand, isFull: wantsFullHelp))
         ExitStatus.done.endProcess()

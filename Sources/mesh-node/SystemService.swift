@@ -76,6 +76,22 @@ struct SystemService {
     }
   }
 
+  /// Sets up a joining node. A failure names the token's nodes that this host cannot reach.
+  func join(with token: JoinTokenText, clusterFile text: String?) async throws -> NodeStatus {
+    do {
+      return try await setUp(clusterFile: text) { $0.ready && $0.members.alive > 1 && $0.trustBundleVersion > 0 }.status
+    } catch let failure as CommandFailure {
+      let results = NetworkChecks.reachability(of: token.peers, MeshPorts(of: token), severity: .error)
+      let obstacles = results.filter { $0.outcome == .error }.flatMap { [$0.finding, $0.remedy].compactMap(\.self) }
+      throw CommandFailure(([failure.message] + obstacles).joined(separator: "\n"))
+    }
+  }
+
+  /// The present members, and the nodes through which this one has joined.
+  static func knownNodes(of file: ClusterFile) throws -> [String] {
+    try client(of: file).call(AdminAPI.members).map(\.name) + file.nodes.map(\.name.string)
+  }
+
   /// Why other members cannot call the node that has just joined; nil when they can, or none says.
   func reachabilityProblem() async throws -> String? {
     let client = Self.client(of: try ClusterFile(readingFile: InstalledNode.clusterFile))

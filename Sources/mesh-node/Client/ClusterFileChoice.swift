@@ -7,16 +7,35 @@ final class ClusterFileChoice: Sendable {
   /// A command may stop the node by which the choice was made.
   private let chosen: Mutex<String?> = Mutex(nil)
 
-  /// Tells the user once if there were two to choose from.
-  func path(for scope: Scope) -> String {
-    chosen.withLock { chosen in
-      if let chosen { return chosen }
-      let (path, note) = Self.choose(for: scope)
-      if let note { Terminal.errorLine("note: \(note)") }
-      chosen = path
-      return path
-    }
+  /// Besides the commands that inspect the mesh, these overwrite and stop nothing. `detach` changes its units under either file.
+  private static var harmless: [Command] {
+    [.check, .get, .history, .export, .analyze, .diagnose, .version, .token, .demo, .detach]
   }
+
+  private let command: Command
+
+  init(for command: Command) { self.command = command }
+
+  /// Tells the user once if there were two to choose from.
+  func path(for scope: Scope) throws(CommandFailure) -> String {
+    if let path = chosen.withLock({ $0 }) { return path }
+    let (path, note) = Self.choose(for: scope)
+    if let note {
+      // The clean-up of a demo that has ended must not reach the installed cluster.
+      guard path == ClusterFile.standardPath || isHarmless else {
+        throw CommandFailure(
+          """
+          no node of ./\(ClusterFile.standardPath) runs, but the installed node does, so it is unclear which cluster you mean
+          For the installed one, add --config \(path), change to another folder, or remove ./\(ClusterFile.standardPath).
+          """)
+      }
+      Terminal.errorLine("note: \(note)")
+    }
+    chosen.withLock { $0 = path }
+    return path
+  }
+
+  private var isHarmless: Bool { command.group == .inspect || Self.harmless.contains { $0.name == command.name } }
 
   static func choose(for scope: Scope) -> (path: String, note: String?) {
     let local = ClusterFile.standardPath

@@ -17,7 +17,7 @@ struct Alias: Sendable {
     Alias("nodes", for: .members), Alias("node list", for: .members), Alias("pods", for: .workloads),
     Alias("proxy-config", for: .config), Alias("pc", for: .config),
     Alias("create", for: .apply), Alias("create secret", for: .secret, adding: ["create"]),
-    Alias("diff", for: .apply, adding: ["--dry-run"]), Alias("validate", for: .analyze), Alias("lint", for: .analyze),
+    Alias("validate", for: .analyze), Alias("lint", for: .analyze),
     Alias("precheck", for: .check, adding: ["--pre"]), Alias("events", for: .history), Alias("bug-report", for: .diagnose),
   ]
 

@@ -6,7 +6,7 @@ struct Arguments: Sendable {
   private(set) var subcommand: Subcommand?
   private(set) var scope: Scope
   let fallback: NodeFallback = .init()
-  let fileChoice: ClusterFileChoice = .init()
+  let fileChoice: ClusterFileChoice
   private let formats: [String]
   private var flags: Set<String> = []
   var values: [String: [String]] = [:]
@@ -22,6 +22,7 @@ struct Arguments: Sendable {
   init(_ words: [String], for command: Command) throws(UsageError) {
     self.command = command.path
     scope = command.scope
+    fileChoice = ClusterFileChoice(for: command)
     formats = command.formats
     let options = command.options + commonOptions
     var words = words
@@ -74,11 +75,14 @@ struct Arguments: Sendable {
     if let text = value("output"), !formats.isEmpty, !formats.contains(text) { _ = try format }
   }
 
-  /// The subcommand would drop them.
-  func refuseOptionsOfOtherSubcommands(of command: Command) throws(UsageError) {
+  /// Scripts may rely on a command that has always accepted them, so such a command only warns.
+  func reportOptionsOfOtherSubcommands(of command: Command) throws(UsageError) {
     guard let chosen = subcommand ?? command.subcommands.first(where: { $0.isDefault && operands.isEmpty }) else { return }
     for name in command.options.map(\.name) where !chosen.options.contains(name) && (flag(name) || value(name) != nil) {
-      throw UsageError("'\(command.path) \(chosen.name)' has no option --\(name)")
+      let finding = "'\(command.path) \(chosen.name)' has no option --\(name)"
+      let isStrict = [Command.rollout, .secret, .site, .trial].contains { $0.name == command.name }
+      guard !isStrict, name != "filename" else { throw UsageError(finding) }
+      Terminal.errorLine("warning: \(finding), so it is ignored")
     }
   }
 

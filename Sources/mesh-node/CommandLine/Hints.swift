@@ -46,6 +46,7 @@ enum Hints {
     case "member", "cluster-info", "check-inject", "info", "health":
       "use mesh-node members for the cluster, and mesh-node status for one node"
     case "secrets": "mesh-node get secrets lists them, and mesh-node secret create makes one"
+    case "diff": "use mesh-node apply --dry-run -f FILE, which exits with 0 even if it finds differences"
     case "undo", "revert": "mesh-node history lists the revisions to which you can roll back"
     case "canary", "release", "deploy": "mesh-node rollout releases a new version, and mesh-node run starts an application"
     case "logs", "log":

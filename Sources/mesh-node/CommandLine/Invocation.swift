@@ -32,6 +32,7 @@ struct Invocation {
   }
 
   private static func target(of words: [String], after leading: [String]) -> Target {
+    if words.isEmpty, let option = leading.first { return .unknown(option, parent: nil) }
     guard let first = words.first, !helpWords.contains(first) else { return .overview }
     let single = CommandTree.command(spelled: first)
     var rest = Array(words.dropFirst())

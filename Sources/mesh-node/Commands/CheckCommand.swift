@@ -26,7 +26,7 @@ extension Command {
   /// Inlined into the command's async closure, this crashes the optimiser of Swift 6.3.
   @inline(never) private static func runChecks(_ arguments: Arguments) throws -> ExitStatus {
     let token = try arguments.value("token").map { try TokenStart(TokenArgument.text($0)).token }
-    let path = arguments.namedFile ?? arguments.fileChoice.path(for: arguments.flag("pre") ? .stoppedNode : .node)
+    let path = try arguments.namedFile ?? arguments.fileChoice.path(for: arguments.flag("pre") ? .stoppedNode : .node)
     let hasFile = path != ClusterFile.standardPath || fileExists(path) || arguments.value("config") != nil
     var results = try hasFile && token == nil ? checkNode(arguments) : checkNewHost(token)
     if let name = arguments.value("resolve") { results.append(NetworkChecks.lookup(of: name)) }

@@ -7,17 +7,20 @@ extension ClusterFile {
   static let standardPath = "cluster.json"
 
   /// What `--config`, `$MESH_CONFIG` or the default names.
-  static func path(_ arguments: Arguments) -> String { arguments.namedFile ?? arguments.fileChoice.path(for: arguments.scope) }
+  static func path(_ arguments: Arguments) throws -> String {
+    try arguments.namedFile ?? arguments.fileChoice.path(for: arguments.scope)
+  }
 
   static func load(_ arguments: Arguments) throws -> ClusterFile {
-    guard arguments.namedFile != nil || fileExists(path(arguments)) else {
+    let path = try path(arguments)
+    guard arguments.namedFile != nil || fileExists(path) else {
       throw CommandFailure(
         """
         found neither ./\(standardPath) nor \(InstalledNode.clusterFile)
         Change to the folder of your cluster file, or name it with --config FILE. To set this host up, use mesh-node bootstrap or join.
         """)
     }
-    do { return try ClusterFile(readingFile: path(arguments)) } catch { throw CommandFailure(error.description) }
+    do { return try ClusterFile(readingFile: path) } catch { throw CommandFailure(error.description) }
   }
 
   /// The node that `--node` or `$MESH_NODE` names, else the one of this host.

@@ -211,7 +211,7 @@ struct TokenStart {
 
   /// Reads `--token`, or the token that `mesh-node join` has left for the service.
   static func text(_ arguments: Arguments) throws -> String? {
-    let isOffered = ClusterFile.path(arguments) == InstalledNode.clusterFile && fileExists(InstalledNode.tokenFile)
+    let isOffered = try ClusterFile.path(arguments) == InstalledNode.clusterFile && fileExists(InstalledNode.tokenFile)
     guard let text = arguments.value("token") ?? (isOffered ? "@\(InstalledNode.tokenFile)" : nil) else {
       if arguments.value("join") != nil { throw UsageError("--join needs a token: --token @FILE") }
       return nil
@@ -225,7 +225,7 @@ struct TokenStart {
 
   /// Writes the cluster file of the new node, unless there is one, as where a node was forgotten and joins anew.
   func writeClusterFile(_ arguments: Arguments) throws {
-    let path = ClusterFile.path(arguments)
+    let path = try ClusterFile.path(arguments)
     guard !fileExists(path) else { return try check(ClusterFile(readingFile: path), name: arguments.value("node")) }
     guard let text = arguments.value("node"), let name = try? NodeName(text),
       case let own = try OwnAddress(joining: token, arguments),

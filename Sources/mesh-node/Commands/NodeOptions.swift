@@ -19,7 +19,7 @@ struct NodeOptions {
     var advice = options.isEmpty ? [] : ["To change the node, edit its entry in that file and restart it."]
     if arguments.flag("gateway"), !node.gateway {
       options.append("--gateway")
-      advice.append("To add a gateway, run: mesh-node gateway add istio-ingressgateway")
+      advice.append("Leave out --gateway. To add a gateway, run: mesh-node gateway add istio-ingressgateway")
     }
     guard !options.isEmpty else { return nil }
     let finding =

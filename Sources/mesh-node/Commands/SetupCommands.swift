@@ -111,6 +111,7 @@ extension Command {
       try joining.check(file, name: nil)
       try NodeOptions(arguments).requireAgreement(with: file)
       if let status = SystemService.statusOfHealthyMember(file) {
+        try joining.token.requireKnownContact(among: SystemService.knownNodes(of: file))
         try show(status, as: arguments.format) {
           ["node \($0.node) at \($0.address) is already a member of the cluster \($0.cluster); the token was not used"]
         }
@@ -128,9 +129,7 @@ extension Command {
     }
     try service.offer(joining.token)
     defer { unlink(InstalledNode.tokenFile) }
-    let (status, _) = try await service.setUp(clusterFile: text) {
-      $0.ready && $0.members.alive > 1 && $0.trustBundleVersion > 0
-    }
+    let status = try await service.join(with: joining.token, clusterFile: text)
     try show(status, as: arguments.format) { status in
       let grant = status.allow.map { " as a worker node for \($0.joined(separator: ", "))" } ?? ""
       return ["node \(status.node) at \(status.address) has joined the cluster \(status.cluster)" + grant]
@@ -149,6 +148,17 @@ extension Command {
 }
 
 extension JoinTokenText {
+  /// Two clusters have the same name when `bootstrap` was run on two hosts.
+  func requireKnownContact(among nodes: [String]) throws(CommandFailure) {
+    guard !contactHosts.contains(where: { nodes.contains($0.name) }) else { return }
+    throw CommandFailure(
+      """
+      this host belongs to another cluster named \(cluster), which has none of the token's nodes: \(contactList)
+      To give that cluster up, stop \(InstalledNode.unit), move \(InstalledNode.clusterFile) and the contents of \
+      \(InstalledNode.stateDirectory) away, and join again.
+      """)
+  }
+
   /// The address from which this host reaches the cluster, of another family than `second`.
   func sourceAddress(besides second: String? = nil) throws -> String {
     let sources = contactHosts.flatMap(\.addresses).compactMap(source(toward:))

@@ -56,7 +56,7 @@ struct GuestStart {
 
   /// `start --token`: writes the files that the node needs.
   func prepare(_ arguments: Arguments) throws {
-    let path: String = ClusterFile.path(arguments)
+    let path: String = try ClusterFile.path(arguments)
     if let text = try clusterFile(at: path, arguments, isInstalled: false) {
       let file = try ClusterFile(parsing: Array(text.utf8), path: path)
       if !fileExists(file.joinSecretPath) { try JoinSecret.create(at: file.joinSecretPath) }

@@ -65,7 +65,6 @@ def test_habits_of_kubectl_do_the_job(mesh: Mesh) -> None:
     assert [member["name"] for member in mesh.json("get", "nodes")] == ["n1"]
     assert mesh.addresses["n1"] in mesh.command("describe", "node", "n1")
     namespace = json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
-    mesh.command("diff", "-f", "-", stdin=namespace)
     assert "namespace/shop created" in mesh.command("create", "-f", "-", stdin=namespace)
     assert "secret/a created" in mesh.command("create", "secret", "generic", "a", "--from-literal", "k=v")
 
@@ -101,6 +100,16 @@ def test_a_leftover_file_does_not_hide_the_installed_node(mesh: Mesh, own_host: 
     for installed, folder, command, chosen in cases:
         done = beside(installed, folder, command)
         assert done.returncode == 0 and done.stderr.count(f"note: using {chosen}/cluster.json") == 1, done
+    for line in "stop", "delete vs bookinfo", "grant-user nobody":
+        done = beside(mesh.directory, tmp_path, *line.split())
+        assert done.returncode == 1 and "add --config /etc/mesh/cluster.json" in done.stderr, done
+    assert "bookinfo" in mesh.command("get", "vs")
+
+
+@pytest.mark.parametrize("line", ["token list --ttl 1h", "gateway --port 80", "config routes --subset v1"])
+def test_an_option_of_another_subcommand_is_named_and_fails_no_script(mesh: Mesh, line: str) -> None:
+    done = mesh.attempt(*line.split())
+    assert done.returncode == 0 and f"has no option {line.split()[-2]}, so it is ignored" in done.stderr, done
 
 
 def test_a_missing_sudo_is_named(mesh: Mesh, own_host: None) -> None:

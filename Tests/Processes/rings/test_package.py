@@ -105,8 +105,17 @@ def test_check_finds_a_firewall_from_both_sides(hosts):
     hosts[0].run("nft 'add table inet wall; add chain inet wall input { type filter hook input priority 0; policy drop; }'")
     assert "chain inet wall input drops" in hosts[0].run("mesh-node check").stdout
     assert "timed out" in refusal(hosts[1], f"mesh-node check --token {token}")
+    said = refusal(hosts[1], f"mesh-node join --timeout 1s {token}")
+    assert "timed out" in said.partition("see also")[2], said
     hosts[0].run("nft delete table inet wall")
     hosts[1].run(f"mesh-node check --token {token}")
+
+
+def test_a_second_cluster_of_the_same_name_is_no_membership(hosts):
+    hosts[2].run(f"mesh-node bootstrap shop --address {NETWORK}.13")
+    said = refusal(hosts[2], f"mesh-node join {ask(hosts[0], 'token create')['token']}")
+    assert "belongs to another cluster named shop" in said, said
+    hosts[2].run("systemctl stop mesh-node && rm -r /etc/mesh/cluster.json /var/lib/mesh/*")
 
 
 def test_join(hosts):

@@ -45,7 +45,11 @@ import Testing
         _ = wire.receive()
       }
     }
-    private func part(_ text: String) -> String { self == .webSocket ? text : "\(text.utf8.count)\r\n\(text)\r\n" }
+    private func part(_ text: String) -> String {
+      if self == .webSocket { return text }
+      let body = self == .call ? "\0\0\0\0\(UnicodeScalar(UInt8(text.utf8.count)))\(text)" : text
+      return "\(String(body.utf8.count, radix: 16))\r\n\(body)\r\n"
+    }
 
     /// The last that its client gets.
     var end: String {
