@@ -425,7 +425,7 @@ def test_kubernetes_api(door):
         "secretName": "api", "dnsNames": [f"api.{ZONE}"], "issuerRef": {"kind": "ClusterIssuer", "name": "pebble"}}})
     eventually(lambda: api("GET", f"{path}/api").get("status", {}).get("renewalTime"), "the status tells of the certificate", 60)
     assert {item["metadata"]["name"]: item["status"]["conditions"][0]["status"] for item in api("GET", path)["items"]} == {
-        "api": "True", "old-tls": "True"}
+        "api": "True", "beside-door-test": "True", "old-tls": "True"}
     assert api("GET", "/apis/cert-manager.io/v1/clusterissuers/pebble")["status"]["acme"]["uri"].startswith("https://127.0.0.1")
 
 
