@@ -27,16 +27,14 @@ final class WorkloadSupervisor {
   var isGranted = false
 
   /// The registration ends with it.
-  private let container: Container?
-  private let follower: FollowerLink?
+  private let container: CapturedContainer?
 
   /// - Parameter network: the application's own.
   init(
     client: AdminClient, request: WorkloadRequest, command: [String], user: HostUser?, stopTimeout: Duration,
-    workloadSocket: String, network: ApplicationNetwork? = nil, container: Container? = nil, follower: FollowerLink? = nil
+    workloadSocket: String, network: ApplicationNetwork? = nil, container: CapturedContainer? = nil
   ) {
     self.container = container
-    self.follower = follower
     self.workloadSocket = workloadSocket
     connection = RegistrationConnection(client: client, request: request, network: network, user: user)
     self.command = command
@@ -59,21 +57,22 @@ final class WorkloadSupervisor {
         try startCommand(registration)
       }
       if child == nil && stopping { return .done }
-      if container?.hasEnded == true {
+      if let container, container.hasEnded {
         Terminal.errorLine("the container has ended; its workload is withdrawn")
+        container.end(connection)
         return .done
       }
       if let deadline = stopDeadline, ContinuousClock.now >= deadline {
         child?.signal(SIGKILL)
         stopDeadline = nil
       }
-      try follower?.update(connection)
+      try container?.update(connection)
       if connection.isDue && !stopping { try register() }
       for event in try connection.events() { try handle(event) }
       try maintainDataPlane()
       tellOfOtherPort()
       let pollsFast = connection.descriptor == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
-      let watched = [connection.descriptor, container?.exitDescriptor, follower?.descriptor].compactMap { $0 }
+      let watched = [connection.descriptor].compactMap(\.self) + (container?.descriptors ?? [])
       Signals.wait(on: watched, timeout: .milliseconds(pollsFast ? 100 : 1000))
     }
   }
@@ -122,7 +121,7 @@ final class WorkloadSupervisor {
     if child == nil {
       if xds != nil { return }
       if !command.isEmpty { return try startCommand(event) }
-      follower?.registered()
+      container?.registered()
       if event.isCaptured == true { ServiceManager.notify("READY=1") }
       if let told, told != outboundProxy { tellOfNewProxy(told, "set http_proxy anew where it runs") }
     } else if let told, told != outboundProxy, !isRestarting {

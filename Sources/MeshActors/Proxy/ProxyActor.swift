@@ -1,6 +1,7 @@
 import Distributed
 import Inspection
 import Membership
+import Networking
 import Proxy
 import Telemetry
 import Traffic
@@ -16,6 +17,7 @@ public distributed actor ProxyActor: MeshActor {
     MeshTarget("awaitRouting(row:)", order: .concurrent) { (actor: ProxyActor, row: [UInt8]) in
       try await actor.awaitRouting(row: row)
     },
+    MeshTarget("portOwner(at:)", order: .concurrent) { (actor: ProxyActor, address: String) in try await actor.portOwner(at: address) },
     MeshTarget("servedRevision()") { (actor: ProxyActor) in try await actor.servedRevision() },
     MeshTarget("unopenedPorts()") { (actor: ProxyActor) in try await actor.unopenedPorts() },
     MeshTarget("recordedCalls()") { (actor: ProxyActor) in try await actor.recordedCalls() },
@@ -62,6 +64,13 @@ public distributed actor ProxyActor: MeshActor {
       let signed = rows.first, let named = try? Row(payload: signed.payload)
     else { throw MeshError(.invalid, "not a registry entry") }
     try await publisher.awaitRouting(named.key, named.version)
+  }
+
+  /// Who listens at an undeclared port of this host.
+  ///
+  /// - Parameter address: `IP:PORT`
+  public distributed func portOwner(at address: String) -> PortOwner {
+    (try? SocketAddress(parsing: address)).map(publisher.runtime.owner) ?? .nobody
   }
 
   public distributed func servedRevision() async -> UInt64 { await publisher.servedRevision }

@@ -14,7 +14,8 @@ extension WorkloadRecord {
       case .leaving: .leaving
       }
     let labels = Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first }
-    let hasService = !row.ports.isEmpty && !(row.isGateway && XDSRole(labels: labels) != nil)
+    let hasPorts = !row.ports.isEmpty || OtherPorts.areReached(byLabels: labels)
+    let hasService = hasPorts && !(row.isGateway && XDSRole(labels: labels) != nil)
     self.init(
       node: placed.owner, name: row.name.string, namespace: row.namespace.string,
       service: hasService ? row.service.string : nil, serviceAccount: row.serviceAccount.string,

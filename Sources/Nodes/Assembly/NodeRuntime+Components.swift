@@ -53,6 +53,8 @@ extension NodeRuntime {
       BackgroundJob { await ControlKeyFile(in: self.parts.directory).follow(self.cluster) },
       ReplacedProcessWatch(replaced: features.replaced),
       StoppedUnitWatch(snapshots: snapshots, units: features.attachedUnits),
+      CaptureWatch(rules: features.hostCapture, workloads: workloads),
+      PortOwnerQuestions(owners: proxy.portOwners, system: system),
       AttachmentProblems(reports: adminState.attachments),
       BackgroundJob(.accepting) { await self.followGrant() },
       BackgroundJob(.accepting) { if let token = self.options.siteToken { await self.joinSite(by: token) } },

@@ -17,38 +17,38 @@ final class ApplicationNetwork {
   private let thread: BackgroundThread
   /// Owns the rules in a container, which therefore go with this process.
   private let nftables: Nftables
+  private var rules: NamespaceRules
 
   /// Begins this program anew where it is in the host's network still.
   ///
   /// - Parameter own: the host's address, which the application finds here as well.
   convenience init(with own: IPAddress, for node: AdminClient) throws {
     try Self.enter(own)
-    let rules = Ruleset.namespace(inboundPorts: [], try Exclusions(outbound: [], inbound: []), isOwned: false)
-    try self.init(rules, sockets: Self.listen(takesInbound: false), isV6: own.isV6, for: node)
+    try self.init(NamespaceRules(), isV6: own.isV6, for: node)
   }
 
   /// In the container that the calling thread has joined.
-  convenience init(
-    ofContainerAt address: IPAddress, ports: [UInt16], mayGetPorts: Bool, _ exclusions: Exclusions, for node: AdminClient
-  ) throws {
-    let rules = Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true)
-    try self.init(rules, sockets: Self.listen(takesInbound: mayGetPorts || !ports.isEmpty), isV6: address.isV6, for: node)
+  convenience init(ofContainerAt address: IPAddress, _ rules: NamespaceRules, for node: AdminClient) throws {
+    try self.init(rules, isV6: address.isV6, for: node)
     for routes in Routes.allCases { try routes.add() }
   }
 
-  private init(_ rules: Ruleset, sockets: [Int32], isV6: Bool, for node: AdminClient) throws {
+  private init(_ rules: NamespaceRules, isV6: Bool, for node: AdminClient) throws {
+    let sockets = try Self.listen(takesInbound: rules.capturesInbound)
+    self.rules = rules
     nftables = try Nftables()
     _ = fcntl(nftables.socket, F_SETFD, FD_CLOEXEC)
-    try nftables.load(rules)
+    try nftables.load(rules.ruleset)
     name = String(cString: cl_private_network_name())
     let maker = SocketMaker(sockets: sockets, isV6: isV6, client: node)
     self.maker = maker
     thread = BackgroundThread { maker.run() }
   }
 
-  /// Replaces a container's rules.
-  func capture(_ ports: [UInt16], _ exclusions: Exclusions) throws {
-    try nftables.load(Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true))
+  func leadDatagrams(to targets: [IPAddress: IPAddress]) throws {
+    guard rules.datagramTargets != targets else { return }
+    rules.datagramTargets = targets
+    try nftables.load(rules.ruleset)
   }
 
   /// Resets the connections that wait to be accepted, and refuses further ones. Their clients would hang once the engine has taken
@@ -173,7 +173,8 @@ private final class SocketMaker: @unchecked Sendable {
       // No copy stays here: SYNs would go on waiting in the queue of a node that has died.
       let netlink = [cl_queue_socket()].filter { $0 >= 0 }
       defer { for socket in netlink { close(socket) } }
-      return send(sockets + netlink, to: node)
+      let listeners = ListenerTable()
+      return withExtendedLifetime(listeners) { send(sockets + netlink + [listeners.descriptor].filter { $0 >= 0 }, to: node) }
     }
     let made = (0..<min(Int(count), Int(CL_DESCRIPTORS_MAX))).compactMap { _ in
       make(kinds[node] ?? (isV6 ? .streamV6 : .streamV4))

@@ -60,6 +60,12 @@ struct CaptureOptions {
     request.excludeOutbound = outbound
     request.excludeInbound = inbound
     request.failClosed = failsClosed
+    request.allPorts = GuardedPorts.inEnvironment == .all ? true : nil
     return request
   }
+}
+
+extension GuardedPorts {
+  /// Nil for a command that no unit of the mesh has started.
+  static var inEnvironment: GuardedPorts? { currentEnvironment()[variable].flatMap(GuardedPorts.init) }
 }

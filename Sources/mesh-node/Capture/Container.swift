@@ -2,7 +2,6 @@ import Admin
 import CLinux
 import Glibc
 import Networking
-import Nodes
 import Primitives
 
 /// A container, or any other process with a network namespace of its own.
@@ -36,9 +35,7 @@ final class Container {
 
   /// Its first address other than loopback and link-local ones, IPv4 before IPv6.
   var address: IPAddress {
-    let own = ClusterFile.interfaceAddresses.filter { !$0.hasPrefix("fe80:") }.compactMap { IPAddress($0) }.filter {
-      !$0.isLoopback
-    }
+    let own = addressesWithSubnets.compactMap { IPAddress(String($0.prefix { $0 != "/" })) }
     return own.first { !$0.isV6 } ?? own.first ?? .loopback
   }
 
@@ -48,10 +45,10 @@ final class Container {
     let far: IPAddress = address.isV6 ? .v6(high: 0x3FFF_0FFF_0000_0000, low: 1) : .v4(0xC612_FFFE)
     var hasDefaultRoute = true
     do throws(SystemError) { _ = try Socket.datagrams(to: .ip(far, port: 9)) } catch { hasDefaultRoute = false }
-    return ContainerRequest(addresses: Self.addressesWithSubnets, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
+    return ContainerRequest(addresses: addressesWithSubnets, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
   }
 
-  private static var addressesWithSubnets: [String] {
+  var addressesWithSubnets: [String] {
     let blocks = ((try? RouteSocket().interfaces()) ?? []).flatMap(\.addresses).map(\.block)
     return blocks.compactMap { block in
       guard let address = IPAddress(bytes: block.address), !address.isLoopback, !"\(address)".hasPrefix("fe80:") else {

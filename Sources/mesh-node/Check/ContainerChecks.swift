@@ -27,13 +27,8 @@ enum ContainerChecks {
     -> [Problem]
   {
     let words = ContainerProblems(plan: plan)
-    let found = containers.sorted { $0.name < $1.name }.map { container -> Problem? in
-      let name = plan.workloadName(of: container)
-      guard let workload = workloads.first(where: { $0.namespace == plan.namespace && $0.name == name }) else {
-        return words.uncaptured(container)
-      }
-      return words.openPorts(of: container, captured: workload.ports)
-    }
-    return (found + [words.late(containers)]).compactMap(\.self)
+    let names = Set(workloads.filter { $0.namespace == plan.namespace }.map(\.name))
+    let uncaptured = containers.sorted { $0.name < $1.name }.filter { !names.contains(plan.workloadName(of: $0)) }
+    return uncaptured.map(words.uncaptured) + [words.late(containers)].compactMap(\.self)
   }
 }

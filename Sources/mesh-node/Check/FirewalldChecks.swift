@@ -4,7 +4,7 @@ import Networking
 import Nodes
 import Primitives
 
-/// firewalld refuses by a last rule, which the check of the chains' policies does not see.
+/// Asks firewalld whether it admits the node's ports, which no connection from this host can try.
 struct FirewalldChecks {
   private typealias Port = (number: UInt16, transport: FirewalldZone.Transport)
 

@@ -42,7 +42,9 @@ enum NetworkChecks {
 
   /// - Parameter severity: of a node that does not answer.
   static func reachability(of peers: [Peer], _ ports: MeshPorts, severity: CheckResult.Outcome) -> [CheckResult] {
-    stride(from: 0, to: peers.count, by: CheckLimits.peersAtOnce).flatMap { start -> [CheckResult] in
+    let hasProfile = (ports.mesh, ports.link) == (MeshPorts().mesh, MeshPorts().link)
+    let withUFW = hasProfile ? "; with ufw: ufw allow mesh-node; ufw allow out mesh-node" : ""
+    return stride(from: 0, to: peers.count, by: CheckLimits.peersAtOnce).flatMap { start -> [CheckResult] in
       let batch = peers[start...].prefix(CheckLimits.peersAtOnce)
       let attempts = batch.map { peer in
         [ports.mesh, ports.link].compactMap { SocketAddress(endpoint: peer.address, port: $0) }.map(ConnectionAttempt.init)
@@ -65,7 +67,7 @@ enum NetworkChecks {
         return CheckResult(
           area: .peers, outcome: severity, finding: "\(peer.name): \(failure)",
           consequence: "calls and changes do not reach that node",
-          remedy: "start it, or open TCP \(ports.mesh), TCP \(ports.link) and UDP \(ports.link) between the hosts")
+          remedy: "start it, or open TCP \(ports.mesh), TCP \(ports.link) and UDP \(ports.link) between the hosts\(withUFW)")
       }
     }
   }

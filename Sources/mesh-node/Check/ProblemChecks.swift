@@ -61,6 +61,12 @@ enum ProblemChecks {
   }
 
   private static func area(of code: Problem.Code) -> CheckResult.Area {
-    code == .clockSkew ? .clock : code == .gossipFailure ? .peers : code == .attachedContainer ? .ports : .node
+    switch code {
+    case .clockSkew: .clock
+    case .gossipFailure: .peers
+    case .attachedContainer, .openPort: .ports
+    case .captureBlocked, .clientAddress: .firewall
+    default: .node
+    }
   }
 }

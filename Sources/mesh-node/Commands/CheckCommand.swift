@@ -40,7 +40,7 @@ extension Command {
     let address = (try? token?.sourceAddress()).flatMap { IPAddress($0) } ?? .any
     let peers = token?.peers ?? []
     return HostChecks.all(dataDirectory: InstalledNode.stateDirectory)
-      + FirewallChecks.all(ports: ports, firewalld: FirewalldChecks()?.ofNode(at: address, ports))
+      + FirewallChecks.all(firewalld: FirewalldChecks()?.ofNode(at: address, ports))
       + NetworkChecks.freePorts(ports, at: address) + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
 
@@ -51,12 +51,13 @@ extension Command {
     let address = node.ipAddresses.first ?? .any
     var results =
       HostChecks.all(dataDirectory: file.dataDirectory(of: node))
-      + FirewallChecks.all(ports: file.ports, firewalld: firewalld?.ofNode(at: address, file.ports)) + SavedFirewall.checks
+      + FirewallChecks.all(firewalld: firewalld?.ofNode(at: address, file.ports)) + SavedFirewall.checks
     if !arguments.flag("pre") {
       let client = try AdminClient(arguments)
       do {
         let ofNode =
-          try NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client)
+          try NodeChecks.all(client, of: node, ports: file.ports).filter { one in !results.contains { $0.finding == one.finding } }
+          + IdentityChecks.all(client)
         results += try firewalld?.ofGateways(client.call(AdminAPI.status).listeners, ofNodeAt: address) ?? []
         return results + HardeningChecks.added(to: ContainerChecks.added(to: ofNode, client), client)
       } catch let failure as CommandFailure {

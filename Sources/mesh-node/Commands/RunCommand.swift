@@ -40,14 +40,14 @@ extension Command {
         .value("forward", "PORT=HOST:PORT", "open PORT on the node, and forward its connections to HOST:PORT; repeatable"),
       ]),
     CommandOption.section(
-      "health check (default: a TCP connection to the port)",
+      "health check (default: the listening socket with capture, else a TCP connection)",
       [
-        .value("health-path", "PATH", "request this HTTP path; 2xx and 3xx are healthy"),
+        .value("health-path", "PATH", "request this path by HTTP or HTTPS; 2xx and 3xx are healthy"),
         .value(
           "health-grpc", "SERVICE", "use the gRPC health protocol for this service; '' checks the whole server",
           values: Candidates()),
         .value("health-exec", "ARGUMENT", "run this command; exit code 0 is healthy; repeat for each argument"),
-        .flag("health-listening", "only check that a socket listens, which starts no socket-activated service"),
+        .flag("health-listening", "without capture: only check that a socket listens"),
         .value("health-port", "PORT", "ask at this port instead of the first --port"),
         .value("service-check", "SERVICE=PORT/PATH", "also belong to SERVICE while this HTTP check passes; repeatable"),
         .flag("end-connections", "end the TCP connections that came by a service's name when a check for it fails"),

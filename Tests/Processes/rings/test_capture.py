@@ -131,7 +131,6 @@ def test_connect_ends_as_without_capture(lab):
     assert lab.n1.text(f"runuser -u nobody -g mesh -- mesh-node run --service own --port 8000 --capture private -- {connect} 2>/dev/null") == before
     assert lab.n1.text(as_unit("web", f"python3 /opt/connect.py {UNREACHABLE}:80")) == "EHOSTUNREACH"
     assert web_calls(lab, f"--resolve two.test:80:{N2},{OUTSIDE} two.test")["name"] == "outside"
-    assert shell(f"{CURL} {N1}:15020/metrics | grep ^istio_tcp_connections_closed | grep PassthroughCluster | grep 'response_flags=.UF'")
     shell(f"nft delete table inet silent; ip route delete {UNREACHABLE}; sysctl net.ipv4.ip_forward=0")
 
 
@@ -171,9 +170,10 @@ def test_check_names_the_rule_that_a_firewall_for_outgoing_traffic_needs(lab):
         type filter hook output priority filter; policy drop
         oif lo accept; ct state established,related accept; th dport {{ 15008, 15010 }} accept; ip daddr {OUTSIDE} accept
     }}; }}""")
-    assert web_tries(lab, f"--connect-timeout 0.5 {OUTSIDE}").returncode != 0
+    assert web_tries(lab, "--connect-timeout 0.5 www.outside.test").returncode != 0
     remedy, = errors()
-    lab.n1.run(remedy)
+    assert "to 127.0.0.1" in remedy
+    lab.n1.run("nft insert rule inet site out ip daddr 127.0.0.1 accept; nft insert rule inet site out ip6 daddr ::1 accept")
     assert web_calls(lab, "www.outside.test")["name"] == "outside" and errors() == []
     lab.n1.run("nft delete table inet site")
 

@@ -12,8 +12,9 @@ import Testing
     _ selector: ProcessSelector, port: UInt16, excluding excluded: [String] = [], isClosed: Bool = false
   ) throws -> CapturedWorkload {
     let exclusions = try Exclusions(outbound: excluded, inbound: excluded)
-    let settings = HostCaptureSettings(selector: selector, inboundPorts: [9080], exclusions: exclusions, failsClosed: isClosed)
-    return CapturedWorkload(settings, outboundPort: port, strictPorts: isClosed ? [9080] : [])
+    let settings = HostCaptureSettings(
+      selector: selector, inboundPorts: [9080], exclusions: exclusions, failsClosed: isClosed, guardsOtherPorts: true)
+    return CapturedWorkload(settings, outboundPort: port, isStrict: isClosed)
   }
 
   @Test func `the narrowest selector decides`() throws {
@@ -81,5 +82,28 @@ import Testing
       #expect(cl_nft_try(rules.baseTable.replacement + owned) == 0)
     }
     #expect(cl_nft_try("no such command") == 1)
+  }
+
+  @Test(.enabled(if: hasKernelSupport, "no network namespace with nftables can be made here"), arguments: [nil, [], [80]] as [[UInt16]?])
+  func `the kernel takes a container's rules and its seal`(ports: [UInt16]?) throws {
+    let exclusions = try Exclusions(outbound: ["5432", "10.0.0.0/8"], inbound: ["81", "fd00::/8"])
+    var rules = NamespaceRules(ofContainerWith: ports, exclusions)
+    rules.datagramTargets = [try #require(IPAddress("240.240.0.7")): try #require(IPAddress("172.18.0.3"))]
+    let selector = try ContainerSelector(name: "a")
+    let seal = ContainerGuard(selector, ports: ports ?? [], exclusions: exclusions, sealsOtherPorts: ports == nil).seal
+    #expect(cl_nft_try(rules.ruleset.replacement(reinjects: true) + seal.replacement) == 0)
+    #expect(rules.capturesInbound == (ports != []))
+  }
+
+  @Test func `STRICT holds for the ports that a unit has not declared, except where a port has a mode of its own`() throws {
+    let exclusions = try Exclusions(outbound: [], inbound: ["81"])
+    let settings = HostCaptureSettings(
+      selector: .controlGroup(try ControlGroup("a")), inboundPorts: [80], exclusions: exclusions, failsClosed: false,
+      guardsOtherPorts: true)
+    func others(isStrict: Bool) -> [String] {
+      CapturedWorkload(settings, outboundPort: 1, isStrict: isStrict, exceptions: [82]).strict.filter(\.looksAtSockets).map(\.match)
+    }
+    #expect(others(isStrict: true).map { $0.contains("tcp dport != { 81, 82 } socket cgroupv2") } == [true])
+    #expect(others(isStrict: false).map { $0.contains("tcp dport { 82 } ") } == [true])
   }
 }

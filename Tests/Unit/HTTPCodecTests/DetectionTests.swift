@@ -132,7 +132,8 @@ struct HelloDraft {
   @Test(arguments: [
     ("", HTTPInspector.undecided), ("G", .undecided), ("GET", .undecided), ("GET /pa", .undecided),
     ("GET / HTTP/1", .undecided), ("GET / HTTP/1.1\r\n", .http1), ("M-SEARCH * HTTP/1.1\r\n", .http1),
-    ("GET http://a/ HTTP/1.0\r\n", .http1), ("PRI * HTTP/2.0\r\n\r\n", .http2), ("PRI", .undecided),
+    ("GET http://a/ HTTP/1.0\r\n", .opaque), ("CONNECT a:443 HTTP/1.1\r\n", .opaque),
+    ("PRI * HTTP/2.0\r\n\r\n", .http2), ("PRI", .undecided),
     ("PRI * HTTP/2", .undecided),
     ("PUT x\r\n", .opaque), ("get / HTTP/1.1\r\n", .opaque), ("GET / HTTP/3.1\r\n", .opaque), ("GET  HTTP/1.1\r\n", .opaque),
     (" GET / HTTP/1.1", .opaque), ("\u{16}", .undecided), ("\u{16}\u{03}\u{01}", .tls), ("\u{16}\u{02}", .opaque),

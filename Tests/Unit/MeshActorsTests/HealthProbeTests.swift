@@ -1,3 +1,4 @@
+import Glibc
 import HTTPClient
 import Primitives
 import Testing
@@ -30,6 +31,14 @@ import Testing
     let nobody = SocketAddress.ip(try #require(IPAddress("127.0.0.9")), port: listener.address.port ?? 0)
     #expect(try await probe(.tcp, at: nobody) == .unhealthy("connection refused"))
     #expect(try await probe(.http(path: "/"), at: nobody) == .unhealthy("connect to \(nobody): connection refused"))
+  }
+
+  @Test func `a listening socket is found without a connection to it`() async throws {
+    let listener = try Listener(on: SocketAddress(parsing: "127.0.0.1:0"))
+    #expect(try await probe(.listening, at: listener.address) == .healthy)
+    #expect(try await probe(.listening, at: .ip(.v4(0x7F00_0009), port: listener.address.port ?? 0)) != .healthy)
+    var entry = pollfd(fd: listener.descriptor, events: Int16(POLLIN), revents: 0)
+    #expect(poll(&entry, 1, 0) == 0)
   }
 
   @Test func `2xx and 3xx are healthy, however long the page is`() async throws {

@@ -39,7 +39,10 @@ import Testing
     // Every start and stop has the first two, and only another version reports the third.
     let shown = Problem.Code.allCases.filter { $0.entry.severity > .info && ![.starting, .stopping, .other].contains($0) }
     // These need a host with systemd.
-    let onHosts = [Problem.Code.strangerOnPort: "stateful", .maintenance: "stateful", .attachedContainer: "engines"]
+    let onHosts = [
+      Problem.Code.strangerOnPort: "stateful", .maintenance: "stateful", .attachedContainer: "engines", .openPort: "unnoticed",
+      .clientAddress: "unnoticed", .captureBlocked: "unnoticed",
+    ]
     for (code, name) in onHosts {
       let file = Repository.root.appending(path: "Tests/Processes/rings/test_\(name).py")
       #expect(try String(contentsOf: file, encoding: .utf8).contains("\"\(code.rawValue)\" in problems("))

@@ -61,6 +61,46 @@ import Testing
     #expect([8088, 8089, 6000].map { called("10.0.0.2", $0, in: snapshot) } == ["10.0.0.2", nil, nil])
   }
 
+  private func guarded(_ service: String, on number: Int, _ kind: OtherPorts = .addressed) throws -> WorkloadRecord {
+    var record = try workload(service, on: number)
+    record.labels[OtherPorts.label] = kind.rawValue
+    return record
+  }
+
+  @Test func `only its host knows who listens at an undeclared port, and the call goes to that workload`() throws {
+    let snapshot = try compile([guarded("db", on: 2), guarded("db", on: 3), workload("old", on: 4)])
+    let addresses = WorkloadAddresses(snapshot)
+    let table = snapshot.tcp[snapshot.localWorkloads[0].outbound]
+    let asked = [("10.0.0.3", 4444), ("10.0.0.3", 6000), ("10.0.0.4", 4444)].map { addresses.nodeToAsk(about: $0, port: $1) }
+    #expect(asked == [try NodeName("n3"), nil, nil])
+    #expect(addresses.match("10.0.0.3", port: 4444, in: table) == nil)
+    let owner = try #require(snapshot.workloads.first { $0.node.description == "n3" }?.key)
+    let match = try #require(addresses.match("10.0.0.3", port: 4444, owner: owner, in: table))
+    let cluster = try #require(table.ownCluster(for: TCPRequest(host: match.host, port: match.servicePort, address: [])))
+    let endpoint = try #require(snapshot.clusters[cluster].endpoints.first { $0.key == match.key })
+    #expect(endpoint.at(4444, isTunnel: false).mesh?.serverName == "4444.db.default.workload.mesh")
+    #expect(endpoint.mesh?.address == "10.0.0.3" && match.servicePort == 4444)
+  }
+
+  @Test(arguments: [(OtherPorts.named, true), (.addressed, true), (.guarded, false)])
+  func `a service's name leads to undeclared ports, also beside a Service that lists others`(kind: OtherPorts, isReached: Bool) throws {
+    let service = "{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 80, targetPort: 6000}]}}"
+    for text in ["", service] {
+      let snapshot = try compile([guarded("db", on: 2, kind)], text)
+      let request = TCPRequest(host: Array("db".utf8), port: 9090, address: [])
+      #expect((snapshot.tcp[snapshot.localWorkloads[0].outbound].ownCluster(for: request) != nil) == isReached)
+    }
+  }
+
+  @Test func `an alias means its service within the namespace, unless two services share it`() throws {
+    var services = [try workload("db", on: 2), try workload("cache", on: 2)]
+    services[0].labels[ContainerLabels.key(ofAlias: "my_db")] = ""
+    for index in services.indices { services[index].labels[ContainerLabels.key(ofAlias: "store")] = "" }
+    let addresses = WorkloadAddresses(try compile(services))
+    let asked = [("my_db", "default"), ("my_db", "other"), ("store", "default")]
+    #expect(asked.map { addresses.service(aliased: $0, in: $1) } == ["db", nil, nil])
+  }
+
   @Test func `a VirtualService does not lead the call elsewhere`() throws {
     let route = """
       {apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: db},

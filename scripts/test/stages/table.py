@@ -122,6 +122,7 @@ LONG = [
     ring("stateful", lanes=2),
     ring("compose", lanes=2),
     ring("capture"),
+    ring("unnoticed"),
     ring("shop"),
     ring("xds"),
     ring("chaos-bootstrap", "chaos_bootstrap", "--seed=1"),

@@ -8,6 +8,7 @@ final class ClientCall: EventHandler {
   private let rules: HTTPClient.Rules
   /// nil: without TLS.
   private let context: TLSContext?
+  private let verifiesName: Bool
   private let proxy: ForwardProxy?
   private let deadline: ClientDeadline
   private let outcome: ClientOutcome
@@ -48,6 +49,7 @@ final class ClientCall: EventHandler {
     self.loop = loop
     self.rules = rules
     self.context = context
+    verifiesName = if case .nobody = rules.trust { false } else { true }
     self.deadline = deadline
     self.outcome = outcome
   }
@@ -129,7 +131,7 @@ final class ClientCall: EventHandler {
       connectTimer = nil
     }
     do throws(TLSError) {
-      guard try connection.secure(tunnelled == nil ? context : nil, for: url.host) else { return }
+      guard try connection.secure(tunnelled == nil ? context : nil, for: url.host, verifiesName: verifiesName) else { return }
     } catch { return fail(error.description) }
     if rules.version == .http2, let session = connection.session, session.applicationProtocol != rules.version.name {
       return fail("the server does not speak HTTP/2")
@@ -234,10 +236,11 @@ final class ClientConnection {
   }
 
   /// Goes on with the handshake; true when there is nothing left of it to do.
-  func secure(_ context: TLSContext?, for host: String) throws(TLSError) -> Bool {
+  func secure(_ context: TLSContext?, for host: String, verifiesName: Bool) throws(TLSError) -> Bool {
     guard let context, !isSecured else { return true }
     if session == nil {
-      session = try TLSSession(context, descriptor: socket.descriptor, serverName: host, expecting: .names([host]))
+      let peer: ExpectedPeer = verifiesName ? .names([host]) : .any
+      session = try TLSSession(context, descriptor: socket.descriptor, serverName: host, expecting: peer)
     }
     switch session?.handshake() {
     case .done: isSecured = true

@@ -185,8 +185,22 @@ extension Problem.Code {
         remedy: "when the work is done, run there: mesh-node maintenance end")
     case .attachedContainer:
       Entry(
-        .error, "An attached container or one of its ports is not captured, or the host of its label is not exposed.",
+        .error, "An attached container is not captured, or the host of its label is not exposed.",
         advice: "Follow the message. `journalctl -u 'mesh-container@*'` has the details.")
+    case .captureBlocked:
+      Entry(
+        .error, "A firewall stops the connections that capture redirects to the node, so calls and DNS queries fail.",
+        advice: "Let the firewall accept outgoing connections to 127.0.0.1. With firewalld, set `StrictForwardPorts=no`.")
+    case .clientAddress:
+      Entry(
+        .warning, "A firewall drops the connections that the node makes from a caller's address, so it makes them from its own.",
+        advice: "Calls work. If an application goes by its callers' addresses, let the firewall accept all packets of `lo` first.",
+        remedy: "if an application goes by its callers' addresses, let the firewall accept all packets of lo first")
+    case .openPort:
+      Entry(
+        .warning, "A workload of `run`, or one that an earlier version has attached, listens on a port that is not captured.",
+        advice: "Attach the unit or container again, which guards all of its ports. With `run`, add a `--port`.",
+        remedy: "attach it again, which guards all of its ports; with run, add a --port")
     case .replacedProcess:
       Entry(
         .warning, "A process from before a reload has connections, and does not learn of changed policies.",

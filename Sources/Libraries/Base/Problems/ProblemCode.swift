@@ -38,6 +38,9 @@ extension Problem {
     case strangerOnPort = "stranger_on_port"
     case maintenance
     case attachedContainer = "attached_container"
+    case captureBlocked = "capture_blocked"
+    case clientAddress = "client_address"
+    case openPort = "open_port"
     case replacedProcess = "replaced_process"
     case siteLink = "site_link"
     case telemetryExport = "telemetry_export"

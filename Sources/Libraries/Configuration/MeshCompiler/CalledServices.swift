@@ -56,7 +56,7 @@ extension ClusterPool {
     }
     let own = candidates.count == 1 ? candidates[0] : catalog.index(ofHost: host, seenFrom: client.namespace)
     guard let own, candidates.contains(own),
-      let port = catalog.entries[own].service.ports.firstIndex(where: { $0.number == service.port })
+      let port = catalog.entries[own].service.port(service.port)
     else { return nil }
     return cluster(service: own, port: port, subset: nil, client: client)
   }

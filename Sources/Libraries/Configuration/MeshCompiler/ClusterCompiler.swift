@@ -22,13 +22,13 @@ final class ClusterCompiler: Sendable {
 
   func cluster(_ input: ClusterInput) -> Cluster {
     let entry = input.key.isUDP ? input.entry.overUDP : input.entry
-    let port = entry.service.ports.firstIndex { $0.number == input.key.port } ?? 0
-    let servicePort = entry.service.ports[port]
+    let port = entry.service.ports.firstIndex { $0.number == input.key.port }
+    let servicePort = port.map { entry.service.ports[$0] } ?? Service.Port(number: input.key.port, name: "", protocol: .auto)
     let subset = input.key.subset.flatMap { input.rule?.subset($0) }
     let blocks = TrafficPolicyCompiler.blocks(input.rule, subset: subset, port: servicePort.number)
     let endpoints = EndpointCompiler(
       members: input.members, addresses: input.addresses, trustDomain: settings.trustDomain)
-    var members = endpoints.endpoints(of: entry, port: port)
+    var members = port.map { endpoints.endpoints(of: entry, port: $0) } ?? endpoints.endpoints(of: entry, undeclaredPort: input.key.port)
     var clientLabels: [String: String] = input.client.labels
     let spansSites: Bool = members.contains { $0.site != nil }
     if spansSites || subset?.labels[RemoteSite.label] != nil {
@@ -41,6 +41,9 @@ final class ClusterCompiler: Sendable {
     }
     if let subset { members = members.filter { Labels.match(subset.labels, $0.labels) } }
     if let release = entry.release { members = release.endpoints(among: members, isSubset: subset != nil) }
+    if entry.service.endpointWait == nil, !members.contains(where: { $0.endpoint.health == .healthy }) {
+      for index in members.indices where members[index].isLastResort { members[index].endpoint.health = .healthy }
+    }
     if blocks.tls?.mode == .istioMutual, let name = blocks.tls?.sni {
       for index in members.indices { members[index].endpoint.askGateway(for: name) }
     }
@@ -70,7 +73,7 @@ final class ClusterCompiler: Sendable {
     }
     if subset == nil { cluster.release = entry.release?.split }
     cluster.proxyProtocol = subset?.trafficPolicy?.proxyProtocol ?? input.rule?.trafficPolicy?.proxyProtocol
-    if cluster.discovery == .originalDestination, case .entry(let written) = entry.source {
+    if cluster.discovery == .originalDestination, let port, case .entry(let written) = entry.source {
       cluster.resolvesRequestedName = written.resolution == .dynamicDNS
       if case .int(let target)? = entry.targets[port] { cluster.targetPort = UInt16(clamping: target) }
     }

@@ -4,7 +4,7 @@ import SnapshotModel
 /// Where the destinations of rules lead.
 extension ClusterPool {
   /// The destination for a client; nil when the subset is not defined by the rule in force.
-  mutating func cluster(service: Int, port: Int, subset: String?, client: ClientScope) -> ClusterIndex? {
+  mutating func cluster(service: Int, port: Service.Port, subset: String?, client: ClientScope) -> ClusterIndex? {
     // A workload could call the target of an exposed host past that host's guards.
     if !client.isGateway, catalog.entries[service].service.host.hasSuffix(Exposure.entryDomain) { return nil }
     let rule = rule(forService: service, client: client)
@@ -43,12 +43,11 @@ extension ClusterPool {
       return DestinationAnswer(cluster: nil, name: name)
     }
     if query.isUDP { return udpDestination(service: service, port: query.listenerPort, client: client) }
-    let ports = catalog.entries[service].service.ports
-    let number = query.port ?? (ports.count == 1 ? ports[0].number : query.listenerPort)
+    let target = catalog.entries[service].service
+    let keepsPort = target.ports.count != 1 || target.hasOtherPorts && query.listenerPort == OtherPorts.number
+    let number = query.port ?? (keepsPort ? query.listenerPort : target.ports[0].number)
     let name = Self.name(host: query.host, port: number, subset: query.subset)
-    guard let port = ports.firstIndex(where: { $0.number == number }) else {
-      return DestinationAnswer(cluster: nil, name: name)
-    }
+    guard let port = target.port(number) else { return DestinationAnswer(cluster: nil, name: name) }
     return DestinationAnswer(cluster: cluster(service: service, port: port, subset: query.subset, client: client), name: name)
   }
 

@@ -21,10 +21,18 @@ extension ClusterPool {
     }
     let rule = rule(forService: service, client: client)
     let subsets = [nil] + (rule?.subsets ?? []).map { Optional($0) }
-    for port in catalog.entries[service].service.ports.indices {
+    for port in ports(of: catalog.entries[service]) {
       for subset in subsets { require(desired(service, port: port, subset, rule, client)) }
     }
     for port in catalog.entries[service].service.udpPorts { require(desired(service, udpPort: port.number, rule, client)) }
+  }
+
+  /// With the undeclared ports that routes have named, whose clusters stay as long as the service has such ports.
+  private func ports(of entry: ServiceCatalog.Entry) -> [Service.Port] {
+    let routed = entry.service.routedPorts
+    guard entry.service.hasOtherPorts else { return routed }
+    let known = (byService[entry.id] ?? []).compactMap { inputs[$0]?.key }.filter { !$0.isUDP }.map(\.port)
+    return routed + Set(known).subtracting(routed.map(\.number)).sorted().compactMap(entry.service.port)
   }
 
   private mutating func require(_ desired: DesiredCluster) {

@@ -96,10 +96,9 @@ struct ClusterPool {
   }
 
   func desired(
-    _ service: Int, port: Int, _ subset: DestinationRule.Subset?, _ rule: DestinationRuleIndex.Merged?, _ client: ClientScope
+    _ service: Int, port servicePort: Service.Port, _ subset: DestinationRule.Subset?, _ rule: DestinationRuleIndex.Merged?, _ client: ClientScope
   ) -> DesiredCluster {
     let entry = catalog.entries[service]
-    let servicePort = entry.service.ports[port]
     let key = Key(
       service: entry.id, port: servicePort.number, subset: subset?.name, rule: rule?.name,
       clientLabels: usesClientLabels || rule?.usesClientLabels == true ? client.labels : nil,

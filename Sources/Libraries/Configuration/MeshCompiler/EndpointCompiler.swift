@@ -24,6 +24,10 @@ struct EndpointCompiler {
     var endpoint: Endpoint
     var labels: [String: String]
     var site: RemoteSite?
+
+    var isLastResort: Bool {
+      (endpoint.health == .unhealthy || endpoint.health == .starting) && labels[ContainerLabels.lastResort] != nil
+    }
   }
 
   func endpoints(of entry: ServiceCatalog.Entry, port index: Int) -> [Labelled] {
@@ -62,10 +66,25 @@ struct EndpointCompiler {
       let record = workload.record
       let target = record.isNodeGateway ? nil : Self.target(of: entry, port: port, in: record)
       guard let place = target.map({ workload.places[$0] }) ?? workload.gatewayPlace(for: entry, port: port) else { return nil }
-      var endpoint = Endpoint(place, weight: max(1, record.weight), health: record.health(inService: entry.service.name))
-      if record.site == nil, entry.release?.side(of: record, behind: entry.service.name) == .canary { endpoint.side = .canary }
-      return Labelled(endpoint: endpoint, labels: record.labels, site: record.site)
+      return Self.endpoint(of: record, at: place, behind: entry)
     }
+  }
+
+  /// The endpoints at a port that the service does not declare, or at `OtherPorts.number`.
+  func endpoints(of entry: ServiceCatalog.Entry, undeclaredPort port: UInt16) -> [Labelled] {
+    let found = members.compactMap { workload -> Labelled? in
+      guard let place = workload.otherPorts else { return nil }
+      var found = Self.endpoint(of: workload.record, at: place, behind: entry)
+      if port != OtherPorts.number { found.endpoint = found.endpoint.at(port, isTunnel: false) }
+      return found
+    }
+    return found.sorted { $0.endpoint.key < $1.endpoint.key }
+  }
+
+  private static func endpoint(of record: WorkloadRecord, at place: Endpoint.Place, behind entry: ServiceCatalog.Entry) -> Labelled {
+    var endpoint = Endpoint(place, weight: max(1, record.weight), health: record.health(inService: entry.service.name))
+    if record.site == nil, entry.release?.side(of: record, behind: entry.service.name) == .canary { endpoint.side = .canary }
+    return Labelled(endpoint: endpoint, labels: record.labels, site: record.site)
   }
 
   /// Whether a workload stands behind a service.

@@ -148,10 +148,10 @@ struct FilterCompiler: Sendable {
       let service = pool.catalog.entries[index].service
       guard pool.catalog.index(ofHost: service.host, seenFrom: scope.namespace) == index else { continue }
       let subsets: [String?] = [nil] + (pool.rule(forService: index, client: scope)?.subsets.map(\.name) ?? [])
-      for (position, port) in service.ports.enumerated() {
+      for port in service.ports {
         for subset in subsets {
           clusters["outbound|\(port.number)|\(subset ?? "")|\(service.host)"] =
-            pool.cluster(service: index, port: position, subset: subset, client: scope)
+            pool.cluster(service: index, port: port, subset: subset, client: scope)
         }
       }
     }

@@ -55,6 +55,7 @@ struct LocalWorkloadCompiler {
         workload.udpServices[front.port]?.append(front.service)
       }
       workload.exportedPorts = zip(record.ports, fronts).filter { $1.contains { isExported($0.service) } }.map(\.0.port)
+      workload.ownService = candidates.first { catalog.entries[$0].service.name == record.service && !isSecondary($0) }
       workload.servicePorts = behind.map { $0?.port }
       workload.inbound = record.ports.indices.map { port in
         guard let cluster = inbound.cluster(workload, record, port: port, client: item.scope) else { return nil }

@@ -149,7 +149,7 @@ final class MeshRouteCompiler {
     let target = catalog.entries[service.index].service
     let virtualService = virtualServices.value(covering: target.host)
     let domains = service.names
-    let ports = virtualServices[target.host]?.ports(of: target) ?? target.ports
+    let ports = virtualServices[target.host]?.ports(of: target) ?? target.routedPorts
     let seen = ports.filter { $0.protocol.isHTTP && isVisible(target, on: $0.number) }
     return seen.map { port in
       if let virtualHost = gatewayAPIHost(target, port.number, domains, &pool) { return (port.number, virtualHost) }

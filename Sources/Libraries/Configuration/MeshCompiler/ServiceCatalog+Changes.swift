@@ -40,12 +40,12 @@ extension ServiceCatalog {
       changes.entries += both
       changes.hosts.insert(id.host)
       if let old, let entry, old.isNamedAlike(entry) { continue }
-      changes.renamed[id.host, default: []].formUnion(old?.service.ports.map(\.number) ?? [])
+      changes.renamed[id.host, default: []].formUnion(old?.service.routedPorts.map(\.number) ?? [])
       // An alias is among the names of what it stands for.
       for target in both.compactMap(\.aliasTarget) where changes.renamed[target] == nil { changes.renamed[target] = [] }
     }
     for host in withAliases(withTargets(Set(changes.renamed.keys))) {
-      let ports = (byHost[host] ?? []).flatMap { entries[$0].service.ports.map(\.number) }
+      let ports = (byHost[host] ?? []).flatMap { entries[$0].service.routedPorts.map(\.number) }
       changes.renamed[host, default: []].formUnion(ports)
     }
     changes.hosts = withAliases(changes.hosts).union(changes.renamed.keys)

@@ -88,7 +88,9 @@ extension ServiceCatalog {
     var service = Service(
       host: "\(name.name).\(name.namespace).svc.\(settings.domain)", name: name.name, namespace: name.namespace,
       origin: .registration, ports: sorted)
-    service.allocatesAddress = !sorted.isEmpty
+    service.hasOtherPorts = workloads.contains { OtherPorts.areReached(byLabels: $0.record.labels) }
+    service.isInReplacement = workloads.contains { $0.record.labels[ContainerLabels.replacement] != nil }
+    service.allocatesAddress = !sorted.isEmpty || workloads.contains { OtherPorts(labels: $0.record.labels) == .named }
     let annotations = infrastructure?.serviceAnnotations ?? [:]
     return Entry(
       service: service, targets: sorted.map { _ in nil }, source: .workloads(selector: [:]),

@@ -110,7 +110,7 @@ struct ServiceDefinitions {
     let (parts, others) = ServiceChoice.merge(all)
     let found = others.compactMap { $0.isIgnored(for: parts[0]) }
     if !found.isEmpty { ignored[id] = found }
-    if parts.count == 1 { return parts[0] }
+    if parts.count == 1 { return parts[0].taking(fromRegistrations: others.first { $0.origin == .registration }) }
     let entry = if let known, known.parts.elementsEqual(parts, by: ===) { known } else { Entry(joining: parts) }
     joined[id] = entry
     return entry
@@ -118,6 +118,15 @@ struct ServiceDefinitions {
 }
 
 extension ServiceCatalog.Entry {
+  /// A Service replaces the ports that its workloads declare. It keeps what their nodes know besides.
+  fileprivate func taking(fromRegistrations implied: ServiceCatalog.Entry?) -> ServiceCatalog.Entry {
+    guard let implied = implied?.service, implied.hasOtherPorts || implied.isInReplacement, selectsWorkloads else { return self }
+    var service = service
+    service.hasOtherPorts = implied.hasOtherPorts
+    service.isInReplacement = implied.isInReplacement
+    return ServiceCatalog.Entry(self, service: service)
+  }
+
   fileprivate func isIgnored(for first: ServiceCatalog.Entry) -> Finding? {
     guard let definition, let owner = first.definition else { return nil }
     let isEntry = owner.kind == .serviceEntry

@@ -99,7 +99,7 @@ final class TCPRouteCompiler {
     let target = catalog.entries[service.index].service
     let virtualService = visibleRules[target.host]
     let names = service.names
-    for port in virtualService?.ports(of: target) ?? target.ports
+    for port in virtualService?.ports(of: target) ?? target.routedPorts
     where scope?.admits(target.host, namespace: target.namespace, port: port.number) ?? true {
       if let cached = gatewayAPIService(target, port, names, &pool) {
         ports[port.number, default: Port()].services.append(cached)

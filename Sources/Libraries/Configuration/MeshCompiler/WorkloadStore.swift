@@ -9,6 +9,8 @@ struct WorkloadStore {
     let identity: SPIFFEID
     /// In the order of the record's ports; none for a gateway of a node.
     let places: [Endpoint.Place]
+    /// For all of its undeclared ports, where those are reached.
+    let otherPorts: Endpoint.Place?
     /// Of a gateway that this node can call.
     let gateway: (address: String, index: WorkloadIndex)?
 
@@ -16,7 +18,7 @@ struct WorkloadStore {
       self.record = record
       self.identity = identity
       gateway = record.isGateway ? record.gatewayAddress(isLocal: isLocal).map { ($0, index) } : nil
-      places = (record.isNodeGateway ? [] : record.ports).map { port in
+      func place(_ port: WorkloadRecord.Port) -> Endpoint.Place {
         let own = record.site == nil ? record.ownMeshListener(for: port) : nil
         var mesh = Endpoint.MeshRoute(
           address: own?.address ?? record.meshAddress, port: own?.port ?? record.meshPort,
@@ -29,6 +31,9 @@ struct WorkloadStore {
           key: record.endpointKey(port: port.port), address: address,
           port: port.port, workload: index, isLocal: isLocal && own == nil, mesh: mesh, locality: record.locality)
       }
+      places = (record.isNodeGateway ? [] : record.ports).map(place)
+      let hasOtherPorts = record.site == nil && OtherPorts.areReached(byLabels: record.labels)
+      otherPorts = hasOtherPorts ? place(WorkloadRecord.Port(name: "", servicePort: nil, port: OtherPorts.number, protocol: .auto)) : nil
     }
   }
 

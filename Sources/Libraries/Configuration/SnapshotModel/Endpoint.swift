@@ -36,6 +36,8 @@ public struct Endpoint: Sendable, Hashable {
   public final class Place: Sendable, Hashable {
     /// Stable over snapshots and nodes: a hash of node, workload, namespace and port, or of the external address.
     public let key: UInt64
+    /// Tells its connections from those to the other ports that have the same `key`.
+    public let poolKey: UInt64
     /// Where the application listens (reachable directly when `isLocal` or external).
     public let address: String
     public let port: UInt16
@@ -52,8 +54,9 @@ public struct Endpoint: Sendable, Hashable {
 
     public init(
       key: UInt64, address: String, port: UInt16, workload: WorkloadIndex?, isLocal: Bool, mesh: MeshRoute?, locality: Locality,
-      gateway: GatewayRoute? = nil
+      gateway: GatewayRoute? = nil, poolKey: UInt64? = nil
     ) {
+      self.poolKey = poolKey ?? key
       self.gateway = gateway
       self.key = key
       self.address = address

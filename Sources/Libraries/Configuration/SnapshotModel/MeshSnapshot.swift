@@ -150,6 +150,8 @@ public struct LocalWorkload: Sendable, Hashable {
   public var sharedPorts: [UInt16: [Int]] = [:]
   /// The services in front of each port that takes datagrams, too.
   public var udpServices: [UInt16: [Int]] = [:]
+  /// The service that it was registered with, an index into the snapshot's; it stands for its undeclared ports.
+  public var ownService: Int?
   /// The ports that other trust domains may call: those behind an exported service.
   public var exportedPorts: [UInt16] = []
   /// The port of each of `services`, in the same order.

@@ -24,6 +24,10 @@ public struct Service: Sendable, Hashable {
   public var isDualStack = false
   /// How long new calls wait while no endpoint takes them.
   public var endpointWait: Duration?
+  /// One of its containers is being replaced.
+  public var isInReplacement: Bool = false
+  /// Its workloads take calls at undeclared ports too; see `OtherPorts`.
+  public var hasOtherPorts: Bool = false
 
   public enum Origin: Sendable, Hashable {
     case kubernetesService, serviceEntry
@@ -66,6 +70,9 @@ public struct Service: Sendable, Hashable {
     self.addresses = addresses
     self.isExternal = isExternal
   }
+
+  /// How long a call waits now; nil where it fails at once.
+  public var waitLimit: Duration? { endpointWait ?? (isInReplacement ? ContainerLabels.replacementWait : nil) }
 
   /// Whether its name resolves to no address of its own.
   package var isAddressless: Bool { isHeadless || addresses.isEmpty }

@@ -5,7 +5,7 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var node: NodeName
   public var name: String
   public var namespace: String
-  /// The service named at registration (`run --service`); nil for a workload without ports, and for an Envoy gateway.
+  /// The service named at registration (`run --service`); nil for a workload that no call is led to, and for an Envoy gateway.
   public var service: String?
   public var serviceAccount: String
   public var labels: [String: String]

@@ -4,6 +4,12 @@ public enum CaptureLimits {
   static let exclusionsMax = 256
   /// Bytes of a control group's path. Kubernetes' nested ones have about 250.
   static let controlGroupBytesMax = 1_024
+  /// Groups below a workload's that are searched for a listener's. A socket unit has one for each connection.
+  static let nestedGroupsMax: Int = 4_096
+  /// Further names of one Compose service. Each is a label of its workloads; public projects have up to three.
+  static let aliasesMax: Int = 16
+  /// Between two tries of the ways through the firewall.
+  public static let probeInterval: Duration = .seconds(15)
   /// Bytes of a unit's name before `.service`: its slice adds the parent's name, within systemd's 255.
   static let unitNameBytesMax = 128
   /// Bytes of `nsswitch.conf` and of a process's list of control groups, which have a few hundred.

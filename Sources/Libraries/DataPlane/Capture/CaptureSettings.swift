@@ -69,6 +69,13 @@ public struct Exclusions: Hashable, Sendable {
   let outbound: [Exclusion]
   let inbound: [Exclusion]
 
+  public static let none: Exclusions = .init()
+
+  private init() {
+    outbound = []
+    inbound = []
+  }
+
   public init(outbound: [String], inbound: [String]) throws(CaptureError) {
     self.outbound = try Exclusion.parse(outbound)
     self.inbound = try Exclusion.parse(inbound)
@@ -76,6 +83,9 @@ public struct Exclusions: Hashable, Sendable {
 
   /// The address blocks whose calls are not captured.
   public var inboundBlocks: [String] { inbound.compactMap { if case .addresses(let block) = $0 { "\(block)" } else { nil } } }
+
+  /// The ports whose calls are not captured.
+  public var inboundPorts: [UInt16] { inbound.compactMap { if case .port(let port) = $0 { port } else { nil } } }
 
   /// The ports at which connections from other hosts are captured. An application on loopback stays out of their reach.
   public func capturedPorts(of ports: [UInt16], listeningAt address: IPAddress) -> [UInt16] {
@@ -90,12 +100,29 @@ public struct HostCaptureSettings: Hashable, Sendable {
   public let exclusions: Exclusions
   /// Without a node its traffic is refused, instead of going direct.
   public let failsClosed: Bool
+  /// The control group whose listeners are captured at any port; nil where only `inboundPorts` are.
+  public let guardedGroup: ControlGroup?
 
-  public init(selector: ProcessSelector, inboundPorts: [UInt16], exclusions: Exclusions, failsClosed: Bool) {
+  public var capturesInbound: Bool { !inboundPorts.isEmpty || guardedGroup != nil }
+
+  /// - Parameter guardsOtherPorts: counts for a control group only, as rules cannot match a listener by its user.
+  public init(
+    selector: ProcessSelector, inboundPorts: [UInt16], exclusions: Exclusions, failsClosed: Bool, guardsOtherPorts: Bool = false
+  ) {
+    guardedGroup = guardsOtherPorts ? selector.controlGroup : nil
     self.selector = selector
     self.inboundPorts = inboundPorts
     self.exclusions = exclusions
     self.failsClosed = failsClosed
+  }
+
+  /// Whether a listener of the host is the workload's, and at a port that is not excluded.
+  public func owns(_ listener: ListenerTable.Entry) -> Bool {
+    guard !exclusions.inboundPorts.contains(listener.port) else { return false }
+    return switch selector {
+    case .controlGroup(let group): group.contains(id: listener.controlGroup)
+    case .user(let user): listener.user == user
+    }
   }
 
   /// The part that two workloads cannot share; nil when there is none.

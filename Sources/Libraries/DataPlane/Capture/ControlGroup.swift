@@ -53,6 +53,18 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
 
   public func contains(_ other: ControlGroup) -> Bool { other.components.starts(with: components) }
 
+  /// Whether this group or one below it has this number.
+  public func contains(id wanted: UInt64) -> Bool {
+    var pending = [directory]
+    var visited = 0
+    while let path = pending.popLast(), visited < CaptureLimits.nestedGroupsMax {
+      if SystemFile.status(path).map({ UInt64($0.st_ino) }) == wanted { return true }
+      pending += SystemFile.directories(in: path)
+      visited += 1
+    }
+    return false
+  }
+
   /// Moves this process into the group, which is made if necessary.
   public func enter() throws(CaptureError) {
     guard Self.mountPoint != nil else { throw CaptureError("this host has no cgroup v2 hierarchy") }

@@ -33,13 +33,17 @@ struct HoldRules: Sendable {
     "meta mark \(SYNQueue.Verdict.unreachable.rawValue) reject with icmpx host-unreachable",
   ]
 
+  static let acceptDirect: String = "meta mark \(SYNQueue.Verdict.direct.rawValue) accept"
+  /// For the last hook: the verdict has replaced the mark by which the application may choose its route.
+  static let restoreMark: String = "meta mark \(SYNQueue.Verdict.direct.rawValue) meta mark set socket mark"
+
   /// Without the rules that enqueue, which `Nftables` appends to each group's chain in the form that the kernel has.
   func chains(in family: PacketTable.Family) -> [Chain] {
     let direct =
       [family == .ip6 ? "::1" : "127.0.0.0/8"]
       + AddressBlock.virtual.filter { $0.family == family.rawValue && !holdsVirtualAddresses }.map { "\($0)" }
     // While a node takes over, the SYN meets the tables of two processes.
-    let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.unreachable.rawValue)"
+    let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.direct.rawValue)"
     // An untracked SYN is an inbound one that is being reinjected.
     let isHeld =
       "tcp flags & (syn | ack) == syn \(family) daddr != { \(direct.joined(separator: ", ")) } "

@@ -6,31 +6,52 @@ public struct CapturedWorkload: Hashable, Sendable {
   public let settings: HostCaptureSettings
   /// Its connections and DNS queries are redirected here.
   public let outboundPort: UInt16
-  /// Those of its inbound ports on which a PeerAuthentication demands mutual TLS.
-  public let strictPorts: [UInt16]
+  /// Whether a PeerAuthentication demands mutual TLS, and the ports for which the opposite holds.
+  let isStrict: Bool
+  let exceptions: [UInt16]
   /// Where its Sidecar's egress listeners are open.
   let egressListeners: [SocketAddress]
   /// False while its control group does not exist: nftables would refuse a rule that names it.
   public var hasProcesses = true
 
   public init(
-    _ settings: HostCaptureSettings, outboundPort: UInt16, strictPorts: [UInt16], egressListeners: [SocketAddress] = []
+    _ settings: HostCaptureSettings, outboundPort: UInt16, isStrict: Bool, exceptions: Set<UInt16> = [],
+    egressListeners: [SocketAddress] = []
   ) {
     self.egressListeners = egressListeners
     self.settings = settings
     self.outboundPort = outboundPort
-    self.strictPorts = strictPorts
+    self.isStrict = isStrict
+    self.exceptions = exceptions.sorted()
+  }
+
+  public var refusesPlainText: Bool { !strict.isEmpty }
+
+  private var group: ControlGroup? { hasProcesses ? settings.guardedGroup : nil }
+
+  var inbound: [InboundScope] {
+    let others = group.flatMap { InboundScope(listenersOf: $0, except: settings.inboundPorts, settings.exclusions) }
+    return [InboundScope(ports: settings.inboundPorts, settings.exclusions), others].compactMap(\.self)
+  }
+
+  var strict: [InboundScope] {
+    let declared = settings.inboundPorts.filter { isStrict != exceptions.contains($0) }
+    let others = group.flatMap {
+      InboundScope(listenersOf: $0, only: isStrict ? nil : exceptions, except: isStrict ? exceptions : [], settings.exclusions)
+    }
+    return [InboundScope(ports: declared, settings.exclusions), others].compactMap(\.self)
   }
 }
 
 /// Ports of an attached unit that does not run, which other hosts must not reach, whoever listens there.
 public struct ClosedPorts: Hashable, Sendable {
-  let numbers: [UInt16]
-  let exclusions: Exclusions
+  let scopes: [InboundScope]
 
-  public init(_ numbers: [UInt16], _ exclusions: Exclusions) {
-    self.numbers = numbers
-    self.exclusions = exclusions
+  /// - Parameter group: its processes have outlived their registration, and their other ports are closed too.
+  public init?(_ numbers: [UInt16], listenersOf group: ControlGroup? = nil, _ exclusions: Exclusions) {
+    let others = group.flatMap { InboundScope(listenersOf: $0, exclusions) }
+    scopes = [InboundScope(ports: numbers, exclusions), others].compactMap(\.self)
+    if scopes.isEmpty { return nil }
   }
 }
 
@@ -59,14 +80,12 @@ public struct HostRules: Sendable {
   /// Leads traffic to the node, and goes with it. It repeats the base table's refusal of plain text, which a flush would lift.
   func ownedTables(named name: String) -> Ruleset {
     let selection = workloads.filter(\.hasProcesses).map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
-    let inbound = InboundRules(
-      workloads.map { .init(numbers: $0.settings.inboundPorts, exclusions: $0.settings.exclusions) }, v4: Self.inboundPort,
-      v6: Self.inboundPort)
+    let inbound = InboundRules(workloads.flatMap(\.inbound), v4: Self.inboundPort, v6: Self.inboundPort)
     let hooked = [
-      Chain("outbound", .redirect, workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports"]),
+      Chain("outbound", .redirect, workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
       inbound.prerouting,
       Chain("strict", .input, inboundRefusals),
-      Chain("replies", .reroute, inbound.output + markReplies),
+      Chain("replies", .reroute, inbound.output + markReplies + (workloads.isEmpty ? [] : [HoldRules.restoreMark])),
     ]
     let table = PacketTable(
       name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked,
@@ -88,16 +107,17 @@ public struct HostRules: Sendable {
     let selection = closed.filter(\.hasProcesses).map {
       "meta l4proto tcp \($0.settings.selector.match) goto closed_\($0.outboundPort)"
     }
-    let inbound = closed.flatMap {
-      Rule.inbound(to: $0.settings.inboundPorts, $0.settings.exclusions, ["tcp flags syn socket transparent 0 \(Rule.reset)"])
+    let inbound = closed.flatMap(\.inbound).flatMap { $0.rules(["tcp flags syn socket transparent 0 \(Rule.reset)"]) }
+    let refusals = closed.map { workload in
+      let accepted = [HoldRules.acceptDirect] + Rule.acceptOutbound(workload.settings.exclusions)
+      return Chain("closed_\(workload.outboundPort)", nil, accepted + ["meta l4proto tcp \(Rule.reset)"])
     }
-    let refusals = closed.map {
-      Chain("closed_\($0.outboundPort)", nil, Rule.acceptOutbound($0.settings.exclusions) + ["meta l4proto tcp \(Rule.reset)"])
-    }
+    let refused = workloads.flatMap(\.strict) + closed.flatMap(\.inbound) + closedPorts.flatMap(\.scopes)
     let hooked = [
       // Never matches. When the host's last NAT rule goes, the kernel stops translating open connections.
       Chain("keep_nat", .redirect, ["tcp dport 0 redirect"]),
       Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
+      Chain("time_wait", .prerouting, InboundScope.endTimeWait(for: refused)),
       Chain("inbound", .input, inboundRefusals),
       // After a running node has reinjected the connections that TPROXY missed.
       Chain("closed_inbound", .beforeDelivery, inbound),
@@ -109,7 +129,8 @@ public struct HostRules: Sendable {
     let port = workload.outboundPort
     var rules = workload.egressListeners.compactMap(Rule.match(listener:)).map { "\($0) accept" }
     rules += ["tcp dport != \(port) jump outbound_ports"] + Rule.acceptOutbound(workload.settings.exclusions)
-    rules += ["\(Rule.dns) redirect to :\(port)"] + Rule.acceptLoopback + ["\(Rule.newConnection) redirect to :\(port)"]
+    rules += ["\(Rule.dns) redirect to :\(port)"] + Rule.acceptLoopback
+    rules += [HoldRules.acceptDirect, "\(Rule.newConnection) redirect to :\(port)"]
     return Chain("workload_\(port)", nil, rules)
   }
 
@@ -122,18 +143,12 @@ public struct HostRules: Sendable {
   }
 
   private var inboundRefusals: [String] {
-    workloads.flatMap(Self.refusePlainText)
-      + closedPorts.flatMap {
-        Rule.inbound(to: $0.numbers, $0.exclusions, ["ct state new \(Rule.newConnection) \(Rule.reset)"])
-      }
-  }
-
-  private static func refusePlainText(_ workload: CapturedWorkload) -> [String] {
-    Rule.inbound(to: workload.strictPorts, workload.settings.exclusions, StrictResets.counting + [Rule.reset])
+    workloads.flatMap(\.strict).flatMap { $0.rules(StrictResets.counting + [Rule.reset]) }
+      + closedPorts.flatMap(\.scopes).flatMap { $0.rules(["ct state new \(Rule.newConnection) \(Rule.reset)"]) }
   }
 
   private var markReplies: [String] {
-    guard hasLeftovers || workloads.contains(where: { !$0.settings.inboundPorts.isEmpty }) else { return [] }
+    guard hasLeftovers || workloads.contains(where: { $0.settings.capturesInbound }) else { return [] }
     return Rule.markReplies(to: TransparentProxy.mark)
   }
 }

@@ -1,26 +1,69 @@
 import Networking
 
+/// The connections from other hosts that a rule is about: those to some ports, or to any port at which certain sockets listen.
+struct InboundScope: Hashable, Sendable {
+  /// Matches the packet's port or its socket.
+  let match: String
+  let exclusions: Exclusions
+
+  /// Nil without a port.
+  init?(ports: [UInt16], _ exclusions: Exclusions) {
+    guard !ports.isEmpty else { return nil }
+    match = "tcp dport \(Rule.set(ports))"
+    self.exclusions = exclusions
+  }
+
+  /// The kernel looks for the listener at each SYN, so a port is in scope from the moment when it opens.
+  ///
+  /// - Parameters:
+  ///   - group: nil for every listener of the network.
+  ///   - only: nil for all ports.
+  init?(listenersOf group: ControlGroup?, only: [UInt16]? = nil, except: [UInt16] = [], _ exclusions: Exclusions) {
+    guard only?.isEmpty != true else { return nil }
+    let spared = Set(except + exclusions.inboundPorts).sorted()
+    let parts = [
+      Rule.newConnection, only.map { "tcp dport \(Rule.set($0))" }, spared.isEmpty ? nil : "tcp dport != \(Rule.set(spared))",
+      group?.match ?? "socket transparent 0",
+    ]
+    match = parts.compactMap(\.self).joined(separator: " ")
+    self.exclusions = exclusions
+  }
+
+  var looksAtSockets: Bool { match.hasPrefix(Rule.newConnection) }
+
+  /// Applies statements to its packets, unless their source is excluded.
+  func rules(_ statements: [String], in family: PacketTable.Family = .inet) -> [String] {
+    let excluded = exclusions.inbound.compactMap { exclusion -> String? in
+      guard case .addresses(let block) = exclusion, family == .inet || block.family == family.rawValue else { return nil }
+      return "\(block.family) saddr \(block) accept"
+    }
+    return (excluded + statements).map { "iif != \"lo\" \(match) \($0)" }
+  }
+
+  /// For the prerouting hook. A SYN that reuses a four-tuple finds the socket in TIME-WAIT, which has no owner, and the kernel then
+  /// gives it to the listener. TPROXY to the packet's own address ends that socket, and leaves the packet as it is.
+  static func endTimeWait(for scopes: [InboundScope]) -> [String] {
+    guard scopes.contains(where: \.looksAtSockets) else { return [] }
+    return ["ip", "ip6"].map { "iif != \"lo\" \(Rule.newConnection) fib daddr type local tproxy \($0) to \($0) daddr" }
+  }
+}
+
 /// Leads connections from other hosts to the node's transparent listeners.
 ///
 /// TPROXY in the prerouting hook misses two kinds. With `bridge-nf-call-iptables` a bridge runs that hook itself, and the kernel forgets
 /// the chosen socket afterwards. And DNAT to a captured port comes later. So the input hook reinjects the SYN of these through
 /// loopback, where TPROXY works; the connection's further packets find its socket by their addresses.
 struct InboundRules: Sendable {
-  struct Ports: Sendable {
-    let numbers: [UInt16]
-    let exclusions: Exclusions
-  }
-
   /// The node's transparent connections to applications have a foreign source on loopback, too.
   private static let reinjected =
     "iif \"lo\" ct state untracked meta mark != \(TransparentProxy.mark) fib saddr type != local"
 
-  private let captured: [Ports]
+  private let captured: [InboundScope]
   private let tproxy: [String]
 
   /// - Parameters: `v4` and `v6` are the ports of the node's listeners on loopback.
-  init(_ captured: [Ports], v4: UInt16, v6: UInt16) {
-    self.captured = captured.filter { !$0.numbers.isEmpty }
+  init(_ captured: [InboundScope], v4: UInt16, v6: UInt16) {
+    self.captured = captured
     tproxy = Self.tproxy(v4: v4, v6: v6)
   }
 
@@ -29,8 +72,7 @@ struct InboundRules: Sendable {
   }
 
   var prerouting: Chain {
-    Chain(
-      "inbound", .prerouting, captured.flatMap { Rule.inbound(to: $0.numbers, $0.exclusions, tproxy) } + ofReinjected(tproxy))
+    Chain("inbound", .prerouting, InboundScope.endTimeWait(for: captured) + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy))
   }
 
   /// For the output hook: the kernel answers the original of a reinjected SYN with a reset from port 0.
@@ -43,15 +85,15 @@ struct InboundRules: Sendable {
     // A reused four-tuple finds the node's socket in TIME-WAIT, which is transparent, and is then given to the application's listener.
     let isMissed = ["socket transparent 0", "ct status dnat"].map { "\(Rule.newConnection) \($0)" }
     // Dropping the original would lose its conntrack entry, which NAT and stateful firewalls need.
-    let reinjection = "dup to \(family == .ip6 ? "::1" : "127.0.0.1") device \"lo\" tcp dport set 0"
-    let statements = ((reinjects ? [reinjection] : []) + [Rule.reset]).flatMap { action in isMissed.map { "\($0) \(action)" } }
-    let rules = captured.flatMap { Rule.inbound(to: $0.numbers, $0.exclusions, statements, in: family) }
+    let reinjection = "dup to \(family == .ip6 ? "::1" : "127.0.0.1") device \"lo\" tcp dport set 0 accept"
+    let actions = (reinjects ? [reinjection] : []) + [Rule.reset]
+    let rules = captured.flatMap { scope in
+      scope.rules(scope.looksAtSockets ? actions : actions.flatMap { action in isMissed.map { "\($0) \(action)" } }, in: family)
+    }
     return Chain("missed", .afterFirewall, rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
   }
 
   private func ofReinjected(_ statements: [String]) -> [String] {
-    guard !captured.isEmpty else { return [] }
-    let ports = Rule.set(captured.flatMap(\.numbers))
-    return statements.map { "\(Self.reinjected) tcp dport \(ports) \($0)" }
+    captured.flatMap { scope in statements.map { "\(Self.reinjected) \(scope.match) \($0)" } }
   }
 }

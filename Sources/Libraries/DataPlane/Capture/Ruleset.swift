@@ -53,7 +53,11 @@ struct Chain: Hashable {
     /// Ahead of Docker's and iptables' NAT at -100: the first translation decides.
     case redirect = "nat hook output priority -110"
     case beforeConntrack = "filter hook output priority raw"
-    case reroute = "route hook output priority mangle"
+    case masquerade = "nat hook postrouting priority srcnat"
+    /// Between NAT and the firewall.
+    case afterRedirect = "filter hook output priority -90"
+    /// After the firewall, whose own marks must not take the place of ours.
+    case reroute = "route hook output priority 2147483645"
     case output = "filter hook output priority filter"
     case prerouting = "filter hook prerouting priority mangle"
     case bridgePorts = "filter hook postrouting priority filter"
@@ -101,18 +105,6 @@ enum Rule {
     guard let address = listener.ip, let port = listener.port else { return nil }
     let destination = address.isUnspecified ? "fib daddr type local" : "\(address.isV6 ? "ip6" : "ip") daddr \(address)"
     return "\(destination) tcp dport \(port)"
-  }
-
-  /// Applies statements to packets from other hosts for these ports, unless their source is excluded.
-  static func inbound(
-    to ports: [UInt16], _ exclusions: Exclusions, _ statements: [String], in family: PacketTable.Family = .inet
-  ) -> [String] {
-    guard !ports.isEmpty else { return [] }
-    let excluded = exclusions.inbound.compactMap { exclusion -> String? in
-      guard case .addresses(let block) = exclusion, family == .inet || block.family == family.rawValue else { return nil }
-      return "\(block.family) saddr \(block) accept"
-    }
-    return (excluded + statements).map { "iif != \"lo\" tcp dport \(set(ports)) \($0)" }
   }
 
   static func set(_ ports: [UInt16]) -> String { "{ \(ports.map(String.init).joined(separator: ", ")) }" }

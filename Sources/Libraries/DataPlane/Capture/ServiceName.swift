@@ -15,4 +15,18 @@ public enum ServiceName {
     while kept.last == dash { kept.removeLast() }
     return String(decoding: kept, as: UTF8.self)
   }
+
+  /// Ends in a hash of the whole text, for a text that would otherwise get the name of another.
+  public static func distinct(of text: String) -> String {
+    let hash = String(FNV1a.hash(text.utf8) % 0xF0_0000 + 0x10_0000, radix: 16)
+    return "\(made(of: made(of: text).prefix(bytesMax - hash.count - 1)))-\(hash)"
+  }
+
+  public static func isCut(_ text: String) -> Bool { text.utf8.count > bytesMax && made(of: text) != text }
+
+  /// Whether another text has the same name, which then stays with the one that is spelled like it.
+  public static func hasRival(_ text: String, among others: [String]) -> Bool {
+    let name = made(of: text)
+    return name != text && others.contains { $0 != text && made(of: $0) == name }
+  }
 }

@@ -26,6 +26,19 @@ enum SystemFile {
     return stat(path, &status) == 0 ? status : nil
   }
 
+  /// Their paths. Names of control groups have backslashes, which `glob` would take for escapes.
+  static func directories(in directory: String) -> [String] {
+    guard let stream = opendir(directory) else { return [] }
+    defer { closedir(stream) }
+    var found: [String] = []
+    while let entry = readdir(stream) {
+      guard entry.pointee.d_type == DT_DIR, let offset = MemoryLayout<dirent>.offset(of: \.d_name) else { continue }
+      let name = String(cString: UnsafeRawPointer(entry).advanced(by: offset).assumingMemoryBound(to: CChar.self))
+      if name != ".", name != ".." { found.append("\(directory)/\(name)") }
+    }
+    return found
+  }
+
   static func names(in directory: String) -> [String] {
     var found = glob_t()
     defer { globfree(&found) }

@@ -202,6 +202,14 @@ public enum ProxyLimits {
   static let firstBytesOfCaptured: Duration = .seconds(1)
   /// How long a server's connection is kept for a captured client whose SYN has gone on. One that has given up never arrives.
   static let heldClientArrival: Duration = .seconds(2)
+  /// How long a connection to an undeclared port of another host waits for that host's node to say who listens there.
+  static let portOwnerTimeout: Duration = .seconds(1)
+  /// How long the answer holds, so that a client with many connections asks once a second.
+  static let portOwnerKnownFor: Duration = .seconds(1)
+  /// How long a node that has not answered is not asked again, so that its host's other programs do not suffer from it.
+  static let portOwnerSilence: Duration = .seconds(5)
+  /// Answers that are kept: one for each port that is called within a second.
+  static let portOwnersMax: Int = 4_096
   /// Between attempts to take a queue of SYNs: the previous process soon frees it, and without the privilege it never works.
   static let synQueuePauses: ClosedRange<Duration> = .milliseconds(50)...Duration.seconds(60)
   /// How often the bytes of a long opaque connection are counted (Istio's reporting interval).

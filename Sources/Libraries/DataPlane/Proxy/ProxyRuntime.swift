@@ -18,6 +18,7 @@ public final class ProxyRuntime: Sendable {
   public let logins: SharedLoginState = .init()
   public let foreignPorts = ForeignPorts()
   public let unreachedNodes: UnreachedNodes = .init()
+  public let portOwners: RemotePortOwners = .init()
   private let filterStores = FilterStores()
   /// Questions that were given up, and that some worker has still not answered.
   private let overdueQuestions: Atomic<Int> = Atomic(0)
@@ -58,6 +59,7 @@ public final class ProxyRuntime: Sendable {
       worker.filters.stores = filterStores
       worker.sharedLogins = logins
       worker.unreachedNodes = unreachedNodes
+      worker.portOwners = portOwners
       let bound = LoopBound(worker, on: loop)
       try loop.start()
       loop.post {
@@ -70,6 +72,9 @@ public final class ProxyRuntime: Sendable {
     let all = workers
     for worker in workers { worker.loop.post { worker.value.meet(all) } }
   }
+
+  /// Who listens at an undeclared port of this host.
+  public func owner(at address: SocketAddress) -> PortOwner { book.withLock { $0.serving }?.otherPorts.owner(at: address) ?? .nobody }
 
   /// Makes every worker serve `state`: opens new listeners, closes those that are gone, swaps the snapshot.
   ///

@@ -15,9 +15,11 @@ public struct CapturedDestination: Sendable {
   /// The address is that of a workload that is not healthy.
   public private(set) var isInDoubt: Bool = false
 
-  /// - Parameter text: the address in canonical text.
+  /// - Parameters:
+  ///   - text: the address in canonical text.
+  ///   - owner: the key of the workload that listens there, where its node was asked.
   public init(
-    _ address: [UInt8], text: String, port: UInt16, in names: NameTable, _ workloads: @autoclosure () -> WorkloadAddresses
+    _ address: [UInt8], text: String, port: UInt16, owner: String? = nil, in names: NameTable, _ workloads: @autoclosure () -> WorkloadAddresses
   ) {
     request = TCPRequest(host: Array(text.utf8), port: port, address: address)
     if let endpoint = names.headlessEndpoint(at: address, port: port) {
@@ -28,7 +30,7 @@ public struct CapturedDestination: Sendable {
     }
     declared = TCPRouter.declaration(request, in: names.routes)
     if declared != nil { return }
-    guard let match = workloads().match(text, port: port, in: names.routes) else {
+    guard let match = workloads().match(text, port: port, owner: owner, in: names.routes) else {
       routesByAuthority = names.routesByAuthority(port)
       return
     }

@@ -13,7 +13,7 @@ extension Explanation {
   ) {
     let request = destination.request
     if destination.callsWorkload {
-      let route = snapshot.tcp[index].port(request.port)?.ownCluster(of: request.host).map { cluster in
+      let route = snapshot.tcp[index].ownCluster(for: request).map { cluster in
         TCPRoute(
           origin: nil,
           destinations: [WeightedDestination(cluster: cluster, clusterName: snapshot.clusters.name(cluster), weight: 1)])

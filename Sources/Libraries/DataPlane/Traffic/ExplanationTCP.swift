@@ -14,7 +14,7 @@ extension Explanation {
       request.serverName = nil
     }
     self.init(request, by: TCPRouter.rule(for: request, in: table), else: fallback, snapshot)
-    guard let port = table.port(request.port), let index = port.service(host: request.host, address: request.address) else {
+    guard let port = table.port(for: request), let index = port.service(host: request.host, address: request.address) else {
       return
     }
     let service = port.services[index]

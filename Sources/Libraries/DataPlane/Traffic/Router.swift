@@ -67,8 +67,20 @@ public enum Router {
   static func find(
     _ request: some RequestView, _ context: RequestContext, in table: RouteTable
   ) -> Found? {
-    guard let portIndex = table.index(ofPort: context.port) else { return nil }
-    return request.withBytes { bytes in
+    if let port = table.index(ofPort: context.port), let found = find(request, context, in: table, onPort: port) { return found }
+    return findAmongOtherPorts(request, context, in: table)
+  }
+
+  @inline(never) private static func findAmongOtherPorts(
+    _ request: some RequestView, _ context: RequestContext, in table: RouteTable
+  ) -> Found? {
+    table.ports.first?.port == OtherPorts.number && table.fallback != .notFound ? find(request, context, in: table, onPort: 0) : nil
+  }
+
+  @inline(__always) private static func find(
+    _ request: some RequestView, _ context: RequestContext, in table: RouteTable, onPort portIndex: Int
+  ) -> Found? {
+    request.withBytes { bytes in
       let named = context.host.map { table.virtualHost(for: $0.span, onPort: portIndex) }
       guard let index = named ?? table.virtualHost(for: bytes.extracting(request.host), onPort: portIndex) else { return nil }
       var work = RoutingWork()

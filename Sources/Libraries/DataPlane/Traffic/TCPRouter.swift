@@ -43,7 +43,7 @@ public enum TCPPlan: Hashable, Sendable {
 public enum TCPRouter {
   /// Whether the way depends on the server name that a TLS client will ask for.
   public static func needsServerName(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
-    guard let port = table.port(request.port) else { return false }
+    guard let port = table.port(for: request) else { return false }
     guard let service = port.service(host: request.host, address: request.address) else {
       return !port.serverNames.isEmpty
         || !request.address.isEmpty && port.recognizesServerNames(isRegistryOnly: table.isRegistryOnly)
@@ -56,13 +56,13 @@ public enum TCPRouter {
 
   /// Whether a connection whose server name is needed passes without one, too. Its server may then be one that speaks first.
   public static func passesUnnamed(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
-    guard let port = table.port(request.port), port.serverNames.isEmpty else { return false }
+    guard let port = table.port(for: request), port.serverNames.isEmpty else { return false }
     return port.service(host: request.host, address: request.address) == nil && (!table.isRegistryOnly || port.catchAll != nil)
   }
 
   /// The declared protocol of the destination service; nil where the mesh knows none.
   public static func declaration(_ request: TCPRequest, in table: TCPRouteTable) -> PortProtocol? {
-    guard let port = table.port(request.port), let service = port.service(host: request.host, address: request.address)
+    guard let port = table.port(for: request), let service = port.service(host: request.host, address: request.address)
     else { return nil }
     return port.services[service].protocol
   }
@@ -75,7 +75,7 @@ public enum TCPRouter {
   }
 
   static func rule(for request: TCPRequest, in table: TCPRouteTable) -> TCPRoute? {
-    guard let port = table.port(request.port) else { return nil }
+    guard let port = table.port(for: request) else { return nil }
     var found = port.service(host: request.host, address: request.address)
     // A client that has named another host is not believed when its ClientHello says otherwise.
     if found == nil, !request.address.isEmpty { found = request.serverName.flatMap(port.service(serverName:)) ?? port.catchAll }
@@ -128,6 +128,20 @@ public enum TCPRouter {
     guard let chosen else { return .noRoute }
     return chosen.cluster.map { .forward($0, route.origin) } ?? .noCluster(chosen.clusterName)
   }
+}
+
+extension TCPRouteTable {
+  /// The table of the request's port, or that of the other ports where only that has the service.
+  public func port(for request: TCPRequest) -> PortTable? {
+    let own = port(request.port)
+    guard let others = ports.first, others.port == OtherPorts.number, own?.hosts[request.host] == nil,
+      others.hosts[request.host] != nil
+    else { return own }
+    return others
+  }
+
+  /// The cluster with all endpoints of the request's service, wherever its VirtualServices lead.
+  public func ownCluster(for request: TCPRequest) -> ClusterIndex? { port(for: request)?.ownCluster(of: request.host) }
 }
 
 extension TCPRoute {

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Finds workloads by the address and port that their applications have without the mesh.
@@ -18,41 +19,66 @@ public final class WorkloadAddresses: Sendable {
   /// The port differs from the place's where a container's is published.
   private typealias Target = (workload: WorkloadIndex, port: UInt16)
 
+  private struct Alias: Hashable {
+    let namespace: String
+    let name: String
+  }
+
   private let snapshot: MeshSnapshot
   private let workloads: [Place: [Target]]
-
-  private let containers: [String: WorkloadIndex]
+  private let containers: [String: [WorkloadIndex]]
+  /// By address of a host, its node, where programs of the host's network have other ports.
+  private let nodes: [String: NodeName]
+  /// The services that have each alias.
+  private let aliases: [Alias: Set<String>]
 
   /// - Parameter addresses: those of a local workload that is a container. All hosts use the same, so only its own node knows them.
   public init(_ snapshot: MeshSnapshot, ofContainer addresses: (LocalWorkload) -> [String] = { _ in [] }) {
     var workloads: [Place: [Target]] = [:]
-    var containers: [String: WorkloadIndex] = [:]
+    var containers: [String: [WorkloadIndex]] = [:]
     for local in snapshot.localWorkloads where snapshot.workloads.indices.contains(local.workload) {
       for address in addresses(local) where !snapshot.workloads[local.workload].nodeAddresses.contains(address) {
-        containers[address] = local.workload
+        containers[address, default: []].append(local.workload)
         for port in local.ports.map(\.port) {
           workloads[Place(address: address, port: port), default: []].append((local.workload, port))
         }
       }
     }
-    self.containers = containers
+    var nodes: [String: NodeName] = [:]
+    var aliases: [Alias: Set<String>] = [:]
     for (index, facts) in snapshot.workloads.enumerated() {
       let ports = facts.hostPorts.isEmpty ? PublishedPorts.all(in: facts.labels) : facts.hostPorts.map { ($0.port, $0.port) }
       for address in facts.nodeAddresses + facts.floatingAddresses {
         for (outer, inner) in ports { workloads[Place(address: address, port: outer), default: []].append((index, inner)) }
+        if facts.site == nil, OtherPorts(labels: facts.labels) == .addressed { nodes[address] = facts.node }
+      }
+      guard facts.site == nil, let service = facts.service else { continue }
+      for name in ContainerLabels.aliases(in: facts.labels) {
+        aliases[Alias(namespace: facts.namespace, name: name), default: []].insert(service)
       }
     }
     self.snapshot = snapshot
     self.workloads = workloads
+    self.containers = containers
+    self.nodes = nodes
+    self.aliases = aliases
   }
 
   /// Nil also where the caller's table does not have the workload's service, or that service does not have the port.
   ///
-  /// - Parameter address: in canonical text.
-  public func match(_ address: String, port: UInt16, in table: TCPRouteTable) -> Match? {
-    guard let targets = workloads[Place(address: address, port: port)] else { return nil }
+  /// - Parameters:
+  ///   - address: in canonical text.
+  ///   - owner: the `WorkloadFacts.key` of the workload that listens there, as `nodeToAsk` has said.
+  public func match(_ address: String, port: UInt16, owner: String? = nil, in table: TCPRouteTable) -> Match? {
+    let others = owner.flatMap { snapshot.workloads.index(ofKey: Array($0.utf8)) }.map { [$0] } ?? containers[address] ?? []
+    let targets = workloads[Place(address: address, port: port)] ?? others.map { ($0, port) }
     let matches = targets.compactMap { match(workload: $0.workload, port: $0.port, in: table) }
     return matches.first(where: \.isHealthy) ?? matches.first
+  }
+
+  /// The node that alone knows whether one of its workloads listens at an undeclared port of its host.
+  public func nodeToAsk(about address: String, port: UInt16) -> NodeName? {
+    workloads[Place(address: address, port: port)] == nil ? nodes[address] : nil
   }
 
   /// The workload that listens there, whoever may call it.
@@ -60,11 +86,16 @@ public final class WorkloadAddresses: Sendable {
     workloads[Place(address: address, port: port)]?.first?.workload
   }
 
+  /// The service that has an alias in its project. Nil also where several share it: the engine's answer has them all.
+  public func service(aliased name: String, in namespace: String) -> String? {
+    aliases[Alias(namespace: namespace, name: name)].flatMap { $0.count == 1 ? $0.first : nil }
+  }
+
   /// Whether the container of this host that has the address is an endpoint of the service that a caller knows by this name.
   public func isContainer(at address: String, endpointOf name: String, in table: TCPRouteTable) -> Bool {
-    guard let workload = containers[address] else { return false }
+    guard let workloads = containers[address] else { return false }
     let clusters = table.ports.compactMap { $0.ownCluster(of: Array(name.utf8)) }
-    return clusters.contains { snapshot.clusters[$0].endpoints.contains { $0.workload == workload } }
+    return clusters.contains { snapshot.clusters[$0].endpoints.contains { $0.workload.map(workloads.contains) == true } }
   }
 
   private func match(workload: WorkloadIndex, port: UInt16, in table: TCPRouteTable) -> Match? {
@@ -72,12 +103,16 @@ public final class WorkloadAddresses: Sendable {
     guard let service = facts.service else { return nil }
     let host = Array("\(service).\(facts.namespace).svc.\(snapshot.settings.domain)".utf8)
     func match(behind services: TCPRouteTable.PortTable) -> Match? {
-      guard let cluster = services.ownCluster(of: host),
-        let endpoint = snapshot.clusters[cluster].endpoints.first(where: { $0.workload == workload && $0.port == port })
+      // A port of the service leads to another port of the workload, so its number does not mean the undeclared one.
+      let isUndeclared = services.port == OtherPorts.number
+      guard !isUndeclared || table.port(port)?.hosts[host] == nil, let cluster = services.ownCluster(of: host),
+        let endpoint = snapshot.clusters[cluster].endpoints.first(where: { $0.workload == workload && (isUndeclared || $0.port == port) })
       else { return nil }
-      return Match(host: host, servicePort: services.port, key: endpoint.key, isHealthy: endpoint.health == .healthy)
+      return Match(
+        host: host, servicePort: isUndeclared ? port : services.port, key: endpoint.key, isHealthy: endpoint.health == .healthy)
     }
-    return table.port(port).flatMap(match(behind:)) ?? table.ports.lazy.compactMap(match(behind:)).first
+    // The table of the other ports is the first.
+    return table.port(port).flatMap(match(behind:)) ?? table.ports.reversed().lazy.compactMap(match(behind:)).first
   }
 }
 

@@ -17,7 +17,7 @@ struct AgentGracePeriod {
   ) async -> Bool {
     func accepts(_ port: UInt16) async -> Bool {
       guard let address = SocketAddress(endpoint: workload.address, port: port) else { return false }
-      return await ConnectProbe.probe(address, within: workload.healthCheck.timeout, on: loop) == .healthy
+      return await ListenerProbe.probe(address, workload.healthCheck, on: loop) == .healthy
     }
     guard verdict != .healthy, isHealthy, let agentPort, let port = workload.port?.port, port != agentPort else {
       end = nil

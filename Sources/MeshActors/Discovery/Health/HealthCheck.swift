@@ -4,7 +4,8 @@ public struct HealthCheck: Sendable, Hashable {
   public enum Method: Sendable, Hashable {
     /// The check passes if the port takes connections.
     case tcp
-    /// The check passes if a socket listens on the port. Connecting would start a socket-activated service.
+    /// The check passes if a socket listens on the port. Connecting would start a socket-activated service, and servers
+    /// count or log connections that say nothing: MariaDB blocks the host in the end.
     case listening
     /// The check passes if this path answers with 2xx or 3xx.
     case http(path: String)
@@ -27,7 +28,7 @@ public struct HealthCheck: Sendable, Hashable {
   public var method: Method
   /// The port to check; nil for the workload's first port.
   public var port: UInt16?
-  /// Whether an answer at any port is enough, since an image can declare ports at which nothing listens.
+  /// Whether a listener at any port is enough, since an image can declare ports at which nothing listens.
   public var triesAllPorts: Bool = false
   /// The user and group that a command runs as; nil for those of the node.
   public var rights: Rights?

@@ -1,4 +1,3 @@
-import Glibc
 import HTTPClient
 import HTTPCodec
 import Membership
@@ -6,62 +5,65 @@ import Networking
 import Primitives
 
 /// Asks one application whether it is healthy.
-enum HealthProbe {
-  /// - Parameter address: the address of the port that the workload's check names, or else of its first port.
-  static func probe(_ workload: WorkloadRegistration, at address: SocketAddress?, on loop: EventLoop) async -> HealthVerdict {
-    let check = workload.healthCheck
-    let verdict = await probe(address, check, on: loop)
-    guard verdict != .healthy, check.triesAllPorts else { return verdict }
-    for other in workload.otherPorts.compactMap({ SocketAddress(endpoint: workload.address, port: $0.port) })
-    where await probe(other, check, on: loop) == .healthy {
-      return .healthy
-    }
-    return verdict
-  }
+struct HealthProbe {
+  private static let userAgent = HTTPField("user-agent", "mesh-node-health")
+
+  /// The application has last answered by TLS.
+  private var speaksTLS: Bool = false
 
   /// - Parameter address: nil for a workload without a port, which only a command can find unhealthy.
-  static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
+  mutating func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
     switch (check.method, address) {
     case (.command(let arguments), _): return await CommandProbe.probe(arguments, check, on: loop)
     case (_, nil): return .healthy
     case (.tcp, let address?): return await ConnectProbe.probe(address, within: check.timeout, on: loop)
-    case (.listening, let address?): return findListener(at: address)
+    case (.listening, let address?): return await ListenerProbe.probe(address, check, on: loop)
     case (.http(let path), let address?):
       return await ask(address, path, within: check.timeout, on: loop, verdict: HTTPHealth.verdict) { url in
-        (HTTPClient.Request(url, headers: [userAgent]), HTTPHealth.rules)
+        (HTTPClient.Request(url, headers: [Self.userAgent]), HTTPHealth.rules)
       }
     case (.grpc(let service), let address?):
       return await ask(address, GRPCHealth.path, within: check.timeout, on: loop, verdict: GRPCHealth.verdict) { url in
         var request = GRPCHealth.request(url, service: service)
-        request.headers.append(userAgent)
+        request.headers.append(Self.userAgent)
         return (request, GRPCHealth.rules)
       }
     }
   }
 
-  /// Detects a listener by binding: with SO_REUSEADDR only a listener makes `bind` fail, and binding disturbs nobody.
-  private static func findListener(at address: SocketAddress) -> HealthVerdict {
-    do throws(SystemError) { try Listener.checkAvailable(address) } catch {
-      return error.code == EADDRINUSE ? .healthy : .unhealthy(error.description)
-    }
-    return .unhealthy("nothing listens on \(address)")
+  /// For a single question.
+  static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
+    var probe = HealthProbe()
+    return await probe.probe(address, check, on: loop)
   }
 
-  private static let userAgent = HTTPField("user-agent", "mesh-node-health")
-
-  private static func ask(
+  /// Asks as it did last. If the port does not understand that, it asks with TLS instead of without, or the other way round.
+  private mutating func ask(
     _ address: SocketAddress, _ path: String, within limit: Duration, on loop: EventLoop,
     verdict: (HTTPClient.Response) -> HealthVerdict, request: (HTTPURL) -> (HTTPClient.Request, HTTPClient.Rules)
   ) async -> HealthVerdict {
-    let url: HTTPURL
-    do throws(NameError) {
-      url = try HTTPURL(parsing: "http://\(address)\(path.hasPrefix("/") ? "" : "/")\(HTTPURL.escaped(path))")
-    } catch { return .unhealthy("cannot be asked: \(error)") }
-    let (question, rules) = request(url)
-    let client = HTTPClient(loop: loop) { _, answer in answer([]) }
-    do throws(HTTPClientError) { return verdict(try await client.send(question, rules, within: limit)) } catch {
-      return .unhealthy(error.reason)
+    let deadline = ContinuousClock.now + limit
+    var first: HealthVerdict?
+    for isSecure in [speaksTLS, !speaksTLS] where ContinuousClock.now < deadline {
+      let url: HTTPURL
+      do throws(NameError) {
+        url = try HTTPURL(parsing: "\(isSecure ? "https" : "http")://\(address)\(path.hasPrefix("/") ? "" : "/")\(HTTPURL.escaped(path))")
+      } catch { return .unhealthy("cannot be asked: \(error)") }
+      var (question, rules) = request(url)
+      // As in Kubernetes, the certificate is not verified: it is rarely for an address.
+      rules.trust = .nobody
+      do throws(HTTPClientError) {
+        let client = HTTPClient(loop: loop) { _, answer in answer([]) }
+        let response = try await client.send(question, rules, within: first == nil ? limit : deadline - .now)
+        // nginx, Apache and Go answer plaintext at a TLS port with 400.
+        if isSecure || response.status != 400 {
+          speaksTLS = isSecure
+          return verdict(response)
+        }
+        first = first ?? verdict(response)
+      } catch { first = first ?? .unhealthy(error.reason) }
     }
+    return first ?? .unhealthy("no answer within \(limit)")
   }
 }
 

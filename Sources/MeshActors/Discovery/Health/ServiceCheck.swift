@@ -26,8 +26,8 @@ public struct ServiceCheck: Sendable, Hashable {
     return check
   }
 
-  func probe(_ workload: WorkloadRegistration, on loop: EventLoop) async -> HealthVerdict {
-    await HealthProbe.probe(SocketAddress(endpoint: workload.address, port: port), check(like: workload.healthCheck), on: loop)
+  func probe(_ workload: WorkloadRegistration, by probe: inout HealthProbe, on loop: EventLoop) async -> HealthVerdict {
+    await probe.probe(SocketAddress(endpoint: workload.address, port: port), check(like: workload.healthCheck), on: loop)
   }
 
   /// Repeats the check and reports each change of its verdict, until the task is cancelled.
@@ -35,13 +35,14 @@ public struct ServiceCheck: Sendable, Hashable {
     _ workload: WorkloadRegistration, isPassing first: Bool, on loop: EventLoop, changed: (HealthVerdict) async -> Void
   ) async {
     var tally = HealthTally()
+    var asker = HealthProbe()
     var grace = AgentGracePeriod()
     var isPassing = first
     var told: HealthVerdict? = first ? .healthy : nil
     let own = workload.healthCheck
     while !Task.isCancelled {
       let asked = ContinuousClock.now
-      let verdict = await probe(workload, on: loop)
+      let verdict = await probe(workload, by: &asker, on: loop)
       if await !grace.excuses(verdict, askedAt: asked, port: port, of: workload, isHealthy: isPassing, on: loop) {
         if tally.count(verdict, isHealthy: isPassing, own) != nil { isPassing.toggle() }
         if isPassing == (verdict == .healthy), exchange(&told, with: verdict) != verdict, !Task.isCancelled {

@@ -24,6 +24,16 @@ public actor LocalWorkloads {
     /// The checks among `registration.serviceChecks` that pass.
     var passing: Set<ServiceCheck> = []
     var serviceErrors: [ServiceCheck: String] = [:]
+    /// Only `registration.notReady` keeps it from being healthy.
+    var isLastResort: Bool = false
+
+    /// An ended container keeps its service's name and its callers waiting, until its successor takes its place.
+    var awaitsSuccessor: Bool { health == .leaving && registration.isInReplacement }
+
+    var labels: [WorkloadRow.Label] {
+      registration.labels + registration.serviceChecks.map { $0.label(isPassing: passing.contains($0)) }
+        + registration.labelsOfNode(isLastResort: isLastResort)
+    }
 
     var checkedAddress: SocketAddress? {
       let port = registration.healthCheck.port ?? registration.port?.port
@@ -134,6 +144,8 @@ public actor LocalWorkloads {
     let passing = await passingChecks(of: registration)
     await formerEnds(registration.key)
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
+    // The row stays until the new one replaces it, so the service never has none.
+    if registration.capture != nil, entries[registration.key]?.awaitsSuccessor == true { entries[registration.key] = nil }
     guard entries[registration.key] == nil else {
       throw MeshError(
         .conflict, "this node already has a workload \(registration.key); choose another --name, or end the other one")
@@ -195,7 +207,9 @@ public actor LocalWorkloads {
   /// Waits briefly for the former registration of this name to end, since a restarted workload may overtake it.
   private func formerEnds(_ key: WorkloadKey) async {
     let deadline = ContinuousClock.now + timing.replacementTimeout
-    while entries[key] != nil, !isClosed, ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(25)) }
+    while entries[key]?.awaitsSuccessor == false, !isClosed, ContinuousClock.now < deadline {
+      try? await Task.sleep(for: .milliseconds(25))
+    }
   }
 
   /// Leave before stop: returns when no node chooses the workload any more and it has answered what it was sent. Its own
@@ -277,23 +291,29 @@ public actor LocalWorkloads {
   /// From now on a workload is healthy only while its account has a valid certificate there.
   public func require(certificatesOf manager: CertificateManager) { certificates = manager }
 
-  /// Updates a registration's ports and `notReady` without ending a connection. `notReady` takes it out of service at once.
-  public func update(_ new: WorkloadRegistration) async throws {
+  /// Updates a container's registration without ending a connection. `notReady` makes it unhealthy at once.
+  public func update(_ new: WorkloadRegistration, interfaces: ContainerInterfaces) async throws {
     let key = new.key
     guard var entry = entries[key], entry.registration.process == new.process else {
       throw MeshError(.notFound, "this process has registered no workload \(key)")
     }
-    let hasOtherPorts = entry.registration.ports != new.ports
+    let network = entry.registration.network
+    let isOther =
+      entry.registration.ports != new.ports || entry.registration.isInReplacement != new.isInReplacement
+      || network?.container != interfaces
+    network?.use(interfaces)
+    entry.registration.isInReplacement = new.isInReplacement
     entry.registration.port = new.port
     entry.registration.otherPorts = new.otherPorts
     entry.registration.notReady = new.notReady
     entries[key] = entry
-    if hasOtherPorts {
+    if isOther {
       version &+= 1
       try await publish(key)
       try await prepare()
     }
     guard let reason = new.notReady, entries[key]?.health == .healthy else { return }
+    entries[key]?.isLastResort = true
     entries[key]?.failedCheck = FailedCheck(
       method: .tcp, address: nil, isInOwnNetwork: true, error: reason, isFirst: false, isReported: true)
     await became(.unhealthy, key, entry.token, .unhealthy(reason: reason))
@@ -312,7 +332,7 @@ public actor LocalWorkloads {
     while !Task.isCancelled, await certificates?.problem(of: account) != nil {
       // Calls within the node need no certificate. They try an unhealthy workload that lacks one, but none that still starts.
       if let entry = entries[key], entry.health == .starting, entry.registration.notReady == nil,
-        await HealthProbe.probe(entry.registration, at: entry.checkedAddress, on: loop) == .healthy
+        await HealthProbe.probe(entry.checkedAddress, entry.registration.healthCheck, on: loop) == .healthy
       {
         await became(.unhealthy, key, token, .unhealthy(reason: reason))
       }
@@ -327,7 +347,8 @@ public actor LocalWorkloads {
     let before = cluster.view.registry.workload(key, live: [])?.row.labels ?? []
     var passing = Set(registration.serviceChecks.filter { before.contains($0.label(isPassing: true)) })
     for check in registration.serviceChecks where !passing.contains(check) && !before.contains(check.label(isPassing: false)) {
-      if await check.probe(registration, on: loop) == .healthy { passing.insert(check) }
+      var probe = HealthProbe()
+      if await check.probe(registration, by: &probe, on: loop) == .healthy { passing.insert(check) }
     }
     return passing
   }
@@ -356,6 +377,7 @@ public actor LocalWorkloads {
 
   private func watch(_ key: WorkloadKey, token: UInt64) async {
     var tally = HealthTally()
+    var probe = HealthProbe()
     var grace = AgentGracePeriod()
     if let delay = entries[key]?.registration.healthCheck.initialDelay { try? await Task.sleep(for: delay) }
     var report = FirstFailureReport(from: .now, gracePeriod: timing.startingGracePeriod)
@@ -366,13 +388,14 @@ public actor LocalWorkloads {
       let check = registration.healthCheck
       let address = entry.checkedAddress
       let asked = ContinuousClock.now
-      var verdict = await HealthProbe.probe(registration, at: address, on: loop)
+      var verdict = await probe.probe(address, check, on: loop)
       if await grace.excuses(
         verdict, askedAt: asked, port: check.port, of: registration, isHealthy: entry.health == .healthy, on: loop)
       {
         verdict = .healthy
       }
       guard !Task.isCancelled, entries[key]?.token == token else { return }
+      let isLastResort = verdict == .healthy && entries[key]?.registration.notReady != nil
       if let reason = entries[key]?.registration.notReady { verdict = .unhealthy(reason) }
       var failed: FailedCheck?
       if case .unhealthy(let error) = verdict {
@@ -387,7 +410,11 @@ public actor LocalWorkloads {
       case .unhealthy(let reason): await became(.unhealthy, key, token, .unhealthy(reason: reason))
       case nil: break
       }
-      guard let health = entries[key]?.health else { return }
+      guard let health = entries[key]?.health, entries[key]?.token == token else { return }
+      if entries[key]?.isLastResort != isLastResort, isLastResort || health == .healthy || verdict != .healthy {
+        entries[key]?.isLastResort = isLastResort
+        try? await publish(key)
+      }
       let isSoon = health == .starting || tally.isUndecided(isHealthy: health == .healthy)
       try? await Task.sleep(for: isSoon ? min(timing.startingInterval, check.period) : check.period)
     }
@@ -408,10 +435,7 @@ public actor LocalWorkloads {
     try await cluster.publish(
       workload: WorkloadRow(
         name: registration.name, namespace: registration.namespace, service: registration.service,
-        serviceAccount: registration.serviceAccount,
-        labels: registration.labels + registration.serviceChecks.map { $0.label(isPassing: entry.passing.contains($0)) },
-        address: registration.address,
-        ports: registration.ports,
+        serviceAccount: registration.serviceAccount, labels: entry.labels, address: registration.address, ports: registration.ports,
         locality: registration.locality ?? cluster.local.locality, weight: registration.weight, health: entry.health,
         isGateway: registration.isGateway, createdAtMilliseconds: entry.createdAt))
   }

@@ -23,8 +23,12 @@ public struct WorkloadRegistration: Sendable, Hashable {
   /// The outbound address that the application was told with that port.
   public var outboundAddress: String?
   public var isWithdrawn: Bool = false
-  /// A reason that makes the workload unhealthy, whatever its health check finds.
+  /// A reason that makes the workload unhealthy, whatever its health check finds. If that passes, it is its service's last resort.
   public var notReady: String?
+  /// A container of its service is being replaced.
+  public var isInReplacement: Bool = false
+  /// Nil where only its declared ports are guarded.
+  public var otherPortKind: OtherPorts?
   /// Ports of this node that lead to hosts of the mesh, whatever is spoken on them.
   public var forwards: [PortForward]
   /// The workload's `region/zone/subzone`; nil for that of the node.
@@ -75,7 +79,18 @@ public struct WorkloadRegistration: Sendable, Hashable {
 
   public var key: WorkloadKey { WorkloadKey(namespace: namespace, name: name) }
   public var ports: [WorkloadRow.Port] { (port.map { [$0] } ?? []) + otherPorts }
+  public var network: PrivateNetwork? { capture.flatMap { PrivateNetworks.at($0.address) } }
   public var xdsRole: XDSRole? { XDSRole(labels: Dictionary(labels.map { ($0.key, $0.value) }) { $1 }) }
+}
+
+extension WorkloadRegistration {
+  /// The keys of the labels that only the node writes.
+  public static let keysOfNode: [String] = [OtherPorts.label, ContainerLabels.replacement, ContainerLabels.lastResort]
+
+  func labelsOfNode(isLastResort: Bool) -> [WorkloadRow.Label] {
+    let values = [otherPortKind?.rawValue, isInReplacement ? "true" : nil, isLastResort ? "true" : nil]
+    return zip(Self.keysOfNode, values).compactMap { key, value in value.map { WorkloadRow.Label(key: key, value: $0) } }
+  }
 }
 
 /// Where a workload of this node shows its metrics.

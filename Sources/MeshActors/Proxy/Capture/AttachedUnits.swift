@@ -13,9 +13,13 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
   let service: String?
   let serviceAccount: String
   let labels: [String: String]
-  /// The address blocks whose calls are not captured.
+  /// The address blocks and ports whose calls are not captured.
   let excluded: [String]
   let failsClosed: Bool
+  /// Nil in the records of earlier versions.
+  private let guardsOtherPorts: Bool?
+
+  var guardedGroup: ControlGroup? { guardsOtherPorts == true ? try? ControlGroup(controlGroup) : nil }
 
   init(_ unit: String, in group: ControlGroup, _ facts: WorkloadFacts, _ settings: HostCaptureSettings) {
     self.unit = unit
@@ -26,7 +30,8 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
     service = facts.service
     serviceAccount = facts.serviceAccount
     labels = facts.labels.filter { !FailoverLabels.isResult($0.key) }
-    excluded = settings.exclusions.inboundBlocks
+    excluded = settings.exclusions.inboundBlocks + settings.exclusions.inboundPorts.map { "\($0)" }
+    guardsOtherPorts = settings.guardedGroup != nil
     failsClosed = settings.failsClosed
   }
 
@@ -72,7 +77,7 @@ public final class AttachedUnits: Sendable {
       for (facts, settings) in running {
         guard let group = settings.selector.controlGroup else { continue }
         groups.insert("\(group)")
-        if settings.inboundPorts.isEmpty {
+        if !settings.capturesInbound {
           records["\(group)"] = nil
           continue
         }

@@ -18,8 +18,9 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
   }
 
   package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
-    state.transparentWorkloads = Set(
-      round.workloads.hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description))
+    let captures = round.workloads.hostCaptures
+    state.transparentWorkloads = Set(captures.filter(\.value.capturesInbound).keys.map(\.description))
+    for (key, settings) in captures where settings.guardedGroup != nil { state.socketOwners["\(key)"] = settings.owns }
   }
 
   package nonisolated(nonsending) func willAnnounce(
@@ -48,9 +49,12 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
         running.flatMap(\.settings.inboundPorts)
         + served.listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
       let ports = record.ports.filter { !taken.contains($0) }
-      let closed = ports.filter { record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: $0) }
-      let exclusions = closed.isEmpty ? nil : try? Exclusions(outbound: [], inbound: record.excluded)
-      return (StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed), exclusions.map { ClosedPorts(closed, $0) })
+      func isClosed(_ port: UInt16) -> Bool { record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: port) }
+      let closed = ports.filter(isClosed)
+      let group = record.guardedGroup.flatMap { $0.id != nil && isClosed(OtherPorts.number) ? $0 : nil }
+      let exclusions = try? Exclusions(outbound: [], inbound: record.excluded)
+      let rules = exclusions.flatMap { ClosedPorts(closed, listenersOf: group, $0) }
+      return (StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed), rules)
     }
   }
 }

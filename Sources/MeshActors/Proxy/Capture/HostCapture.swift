@@ -67,8 +67,8 @@ public actor HostCapture {
         let kind = ProxyListener.Kind.sidecar(workload: facts.key, bind: egress.bind, port: egress.port)
         return listeners.filter { $0.error == nil && $0.listener.kind == kind }.map(\.listener.address)
       }
-      let strict = own.inboundPorts.filter { local.access.mutualTLS.holds(forPort: $0) }
-      return CapturedWorkload(own, outboundPort: port, strictPorts: strict, egressListeners: egress)
+      let demand = local.access.mutualTLS
+      return CapturedWorkload(own, outboundPort: port, isStrict: demand.isStrict, exceptions: demand.exceptions, egressListeners: egress)
     }
     listenerErrors = [:]
     for status in listeners where status.error != nil && status.listener.address.ip?.isLoopback == true {
@@ -83,7 +83,7 @@ public actor HostCapture {
     let deadline = ContinuousClock.now + CaptureLimits.takeoverTimeout
     while !isStopped, ContinuousClock.now < deadline {
       if let workload = loaded?.workloads.first(where: { $0.settings == settings }) {
-        let inbound = settings.inboundPorts.isEmpty ? nil : listenerErrors[HostRules.inboundPort]
+        let inbound = settings.capturesInbound ? listenerErrors[HostRules.inboundPort] : nil
         guard let error = listenerErrors[workload.outboundPort] ?? inbound else { return }
         throw MeshError(.conflict, "capturing needs a port that another program has: \(error)")
       }
@@ -93,8 +93,11 @@ public actor HostCapture {
     throw MeshError(.unavailable, "node \(node) is starting or stopping")
   }
 
+  /// Whether this process's rules redirect calls now.
+  public var isCapturing: Bool { loaded?.workloads.isEmpty == false && !isStopped && !DescriptorStore.shared.isFrozen }
+
   public func takeStrictResets() -> [StrictResets] {
-    guard !DescriptorStore.shared.isFrozen, wanted.contains(where: { !$0.strictPorts.isEmpty }) else { return [] }
+    guard !DescriptorStore.shared.isFrozen, wanted.contains(where: \.refusesPlainText) else { return [] }
     return firewall?.takeStrictResets() ?? []
   }
 

@@ -26,7 +26,7 @@ struct ListenerPlan {
     for host in hosts { add(.meshInbound, meshPort, on: host) }
     // Outbound ports come before those of Gateways, since applications were already told them.
     for workload in snapshot.localWorkloads { addOutbound(workload, snapshot, host, forwards, captures, hostCaptures) }
-    if hostCaptures.values.contains(where: { !$0.inboundPorts.isEmpty }) {
+    if hostCaptures.values.contains(where: \.capturesInbound) {
       for address in Self.redirectTargets { add(.capturedInbound, HostRules.inboundPort, on: "\(address)") }
     }
     var places: Set<GatewayPlace> = withheld

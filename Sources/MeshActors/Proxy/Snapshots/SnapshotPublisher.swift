@@ -18,6 +18,7 @@ public actor SnapshotPublisher {
 
   private let cluster: ClusterRuntime
   let runtime: ProxyRuntime
+  package nonisolated var portOwners: RemotePortOwners { runtime.portOwners }
   let layout: Layout
   private var inputs: [any SnapshotInput]
   private let subscribers: [any SnapshotSubscriber]

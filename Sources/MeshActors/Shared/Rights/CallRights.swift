@@ -36,6 +36,7 @@ public enum CallRights {
     "DiscoveryActor.registryDigest()": Rule(control, "compare registries"),
     "ProxyActor.awaitServing(revision:)": Rule(control, "wait for another node's revision"),
     "ProxyActor.awaitRouting(row:)": Rule(members, "wait until a workload is routed to"),
+    "ProxyActor.portOwner(at:)": Rule(members, "ask which workload listens at a port"),
     "ProxyActor.servedRevision()": Rule(control, "read another node's revision"),
     "ProxyActor.unopenedPorts()": Rule(control, "read another node's ports"),
     "ProxyActor.recordedCalls()": Rule(control, "read another node's recorded calls"),

@@ -5,9 +5,6 @@ import Networking
 
 /// Installs and removes the unit that follows containers.
 extension AttachedContainers {
-  /// As long as `mesh-workload@.service` waits for a registration.
-  private static let captureTimeout: Duration = .seconds(30)
-
   /// The engine that has the containers, or else the only one of this host. podman's socket is started only where it is needed.
   func findEngine(socketPath: String?) throws -> (engine: ContainerEngine, containers: [EngineContainer]) {
     if let socketPath {
@@ -49,13 +46,14 @@ extension AttachedContainers {
     try refuseSecondAttachment(of: containers, among: plan.engine)
     if case .project = selector, !joins, !Self.all.contains(self) { try refuseSharing(plan, containers) }
     try Systemctl.requirePackaged(unit)
+    let running = containers.oneForEachNetwork
+    let comparison = try ContainerComparison(before: running, plan)
     let arguments = ["--engine-socket=\(plan.engine.socketPath)"] + plan.arguments
     for (path, text) in files(arguments: arguments, socketUnit: plan.engine.socketUnit) { try UnitFile.write(text, to: path) }
     try Systemctl.run("enable", unit)
     try Systemctl.run("restart", unit)
     if plan.guardRules == nil { ContainerGuard.lift(selector) }
-    let running = containers.oneForEachNetwork
-    try await waitUntilRegistered(running, plan)
+    try await comparison.requireSame(unit: unit)
     let state =
       running.isEmpty
       ? "\(containers.isEmpty ? "there is none yet" : "none runs"); capture begins when one starts"
@@ -69,7 +67,8 @@ extension AttachedContainers {
         if let warning = await plan.client.forgetDetached(name, in: plan.namespace) { warnings.append(warning) }
       }
     }
-    return describe(plan, all) + [state] + warnings + running.compactMap { Self.warningOfUDP($0, plan) }
+    if !plan.isOfProject { warnings += running.compactMap { Self.warningOfUDP($0, plan) } }
+    return describe(plan, all) + [state] + warnings + comparison.notes
   }
 
   private static func warningOfUDP(_ container: EngineContainer, _ plan: ContainerPlan) -> String? {
@@ -124,22 +123,6 @@ extension AttachedContainers {
     throw CommandFailure(
       "the namespace \(plan.namespace) has \(names) already\n"
         + "to share these services and their identities, add --join; to keep the project apart, add --namespace NAME")
-  }
-
-  private func waitUntilRegistered(_ containers: [EngineContainer], _ plan: ContainerPlan) async throws {
-    let deadline = ContinuousClock.now + Self.captureTimeout
-    while true {
-      let workloads = ((try? plan.client.call(AdminAPI.workloads)) ?? []).filter {
-        $0.node == plan.client.node && $0.namespace == plan.namespace && $0.health != "leaving"
-      }
-      guard let missing = containers.first(where: { !workloads.map(\.name).contains(plan.workloadName(of: $0)) }) else {
-        return
-      }
-      guard ContinuousClock.now < deadline else {
-        throw CommandFailure("\(missing.name) runs, but is not captured yet; see: journalctl -u \(unit)")
-      }
-      try await Task.sleep(for: .milliseconds(100))
-    }
   }
 
   /// Those of its containers, and those of the namespace that have no workload any more.

@@ -26,7 +26,16 @@ struct ContainerEngine {
     return lstat(socketPath, &status) == 0 && status.st_mode & S_IFMT == S_IFSOCK
   }
 
-  func containers(_ selector: ContainerSelector) throws -> [EngineContainer] { try containers(where: selector.matches) }
+  func containers(_ selector: ContainerSelector) throws -> [EngineContainer] {
+    let found = try containers(where: selector.matches)
+    return found.map { $0.among(found) }
+  }
+
+  /// Of all containers that run, by their names.
+  func addressesInUse() throws -> [String: [String]] {
+    let summaries: [EngineContainer.Summary] = try get("/containers/json") ?? []
+    return Dictionary(summaries.map { ($0.name ?? $0.id, $0.addresses) }, uniquingKeysWith: +)
+  }
 
   /// The stopped ones, too.
   func containers(where isWanted: (_ name: String, _ labels: [String: String]) -> Bool) throws -> [EngineContainer] {
@@ -46,7 +55,7 @@ struct ContainerEngine {
 
   /// Has a line for each change of a container that concerns its workload. HTTP/1.0 spares the reader chunks.
   func events() throws -> BlockingConnection {
-    let filters = #"{"type":["container"],"event":["start","kill","pause","unpause","health_status"]}"#
+    let filters = #"{"type":["container"],"event":["create","start","kill","die","destroy","pause","unpause","health_status"]}"#
     return try request("/events?filters=\(queryEscaped(filters))", version: "1.0")
   }
 

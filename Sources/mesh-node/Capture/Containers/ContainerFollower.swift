@@ -13,7 +13,9 @@ final class ContainerFollower {
     /// It began to run while the follower did, and no runtime has asked.
     var isUnheld: Bool = false
     var lastCaptured: ContinuousClock.Instant = .now
-    var openPorts: Problem?
+    var wasHealthy: Bool = false
+    /// Known from the start of its child, and so also after its end.
+    var network: NetworkNamespace?
     var child: ChildProcess?
     var nextAttempt: ContinuousClock.Instant = .now
     var link: FollowerSocket?
@@ -22,6 +24,8 @@ final class ContainerFollower {
     var stoppingUntil: ContinuousClock.Instant?
     /// The runtime, which starts or signals the container when this closes.
     var waiting: FollowerSocket?
+
+    var isStopping: Bool { stoppingUntil.map { .now < $0 } ?? false }
   }
 
   private static let tick: Duration = .seconds(1)
@@ -31,8 +35,6 @@ final class ContainerFollower {
   private static let nodeGracePeriod: Duration = .seconds(10)
   /// A container is captured sooner, also on a busy host.
   private static let captureGracePeriod: Duration = .seconds(10)
-  /// Each look reads the kernel's whole table of connections.
-  private static let portsInterval: Duration = .seconds(30)
 
   private let plan: ContainerPlan
   private let watch: EngineWatch
@@ -46,11 +48,16 @@ final class ContainerFollower {
   private var hasListed: Bool = false
   private let exposure: LabelExposure = .init()
   private var nextReport: ContinuousClock.Instant = .now
-  private var nextLookAtPorts: ContinuousClock.Instant = .now
+  /// The stopped ones, too.
+  private var listed: [EngineContainer] = []
+  private var departures: Departures
+  private var addresses: ProjectAddresses = .init()
+  private var neighbours: [String: [String]]?
 
   init(_ plan: ContainerPlan) throws {
     self.plan = plan
     watch = try EngineWatch(plan)
+    departures = Departures(plan)
   }
 
   func run() throws -> ExitStatus {
@@ -65,8 +72,10 @@ final class ContainerFollower {
       take(news)
       while let (connection, process) = listener.accept() { admit(connection, of: process) }
       readRuntimes()
+      readReports()
       releaseWithoutNode()
       let reasons = [news.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile)
+      updateDepartures()
       let unexposed = exposure.reconcile(followed.values.filter(\.report.isRegistered).map(\.container), plan)
       log(reasons + unexposed.map(\.text))
       if .now >= nextReport { tellNode(besides: unexposed) }
@@ -74,11 +83,12 @@ final class ContainerFollower {
       Signals.wait(on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: Self.tick)
     }
     tellNode([])
-    for child in followed.values.compactMap(\.child) { child.signal(SIGTERM) }
-    while followed.values.contains(where: { $0.child != nil }) {
+    var children = followed.values.compactMap(\.child) + departures.children
+    for child in children { child.signal(SIGTERM) }
+    while !children.isEmpty {
       Signals.wait(on: [], timeout: Self.tick)
       _ = Signals.pending()
-      reapChildren()
+      children.removeAll { $0.poll() != nil }
     }
     return .done
   }
@@ -87,6 +97,7 @@ final class ContainerFollower {
     for (process, old) in followed where old.child?.poll() != nil {
       followed[process] = Followed(
         container: old.container, since: old.since, isUnheld: old.isUnheld, lastCaptured: old.lastCaptured,
+        wasHealthy: old.wasHealthy,
         nextAttempt: .now + Self.tick)
     }
   }
@@ -94,16 +105,27 @@ final class ContainerFollower {
   private func take(_ news: EngineWatch.News) {
     for container in news.containers ?? [] {
       guard let process = container.process else { continue }
-      followed[process, default: Followed(container: container, isUnheld: hasListed)].container = container
+      var one = followed[process] ?? Followed(container: container, isUnheld: hasListed)
+      // It registers again under its new names.
+      if one.container.hasOtherRivals(than: container) { one.child?.signal(SIGTERM) }
+      one.container = container
+      if container.condition == nil { one.wasHealthy = true }
+      followed[process] = one
     }
-    if news.containers != nil { hasListed = true }
+    if let containers = news.containers {
+      hasListed = true
+      listed = containers
+      departures.addressesInUse = news.addressesInUse
+    }
     for (process, one) in followed {
       if news.signals.contains(where: { $0.stops(one.container, knownSince: one.since) }) {
         followed[process]?.stoppingUntil = .now + Self.stopTimeout
       }
       // The number of an ended process may soon be another's.
       let isListed = news.containers?.contains { $0.process == process } ?? true
-      if one.child == nil, one.container.network == nil || !isListed && one.waiting == nil { followed[process] = nil }
+      guard one.child == nil, one.container.network == nil || !isListed && one.waiting == nil else { continue }
+      departures.note(one.container, hasEnded: true)
+      followed[process] = nil
     }
   }
 
@@ -132,8 +154,27 @@ final class ContainerFollower {
 
   private func hold(_ container: EngineContainer, _ runtime: FollowerSocket, inPodman: Bool) {
     guard let process = container.process, plan.engine.isPodman == inPodman, plan.selects(container) else { return }
-    followed[process, default: Followed(container: container)].waiting = runtime
+    followed[process, default: Followed(container: container.among(listed))].waiting = runtime
     followed[process]?.isUnheld = false
+  }
+
+  private func readReports() {
+    for (process, one) in followed {
+      guard let report = one.link?.receive(FollowerSocket.Report.self) else { continue }
+      followed[process]?.report = report
+      guard report.hasEnded == true, let child = one.child else { continue }
+      departures.keep(.init(container: one.container, network: one.network, child: child, link: one.link))
+      followed[process] = nil
+    }
+    for one in followed.values { departures.note(one.container, isStopping: one.isStopping) }
+    neighbours = addresses.neighbours(among: followed.values.filter { $0.report.isRegistered && !$0.isStopping }.map(\.container), plan)
+  }
+
+  private func updateDepartures() {
+    let staying = followed.values.filter { !$0.isStopping }
+    departures.update(
+      successors: staying.map(\.container) + listed.filter(\.extras.isPending),
+      registered: Set(staying.filter(\.report.isRegistered).map { plan.workloadName(of: $0.container) }))
   }
 
   /// As for a unit, traffic bypasses the mesh while the node is stopped, unless `--fail-closed` forbids that.
@@ -147,13 +188,14 @@ final class ContainerFollower {
   private func reconcile(_ process: pid_t) -> String? {
     guard var one = followed[process] else { return nil }
     defer { followed[process] = one }
-    one.report = one.link?.receive(FollowerSocket.Report.self) ?? one.report
     _ = one.waiting?.receive(FollowerSocket.Step.self)
     if one.link?.hasEnded == true { one.link = nil }
-    let isStopping = one.stoppingUntil.map { .now < $0 } ?? false
+    let isStopping = one.isStopping
     if one.report.isRegistered || isStopping { one.lastCaptured = .now }
     if (isStopping ? one.report.isWithdrawn : one.report.isRegistered) || one.waiting?.hasEnded == true { one.waiting = nil }
-    let order = plan.order(for: one.container, isStopping: isStopping)
+    var order = plan.order(for: one.container, wasHealthy: one.wasHealthy, isStopping: isStopping)
+    order.formerAddresses = departures.formerAddresses(for: one.container)
+    order.neighbours = neighbours
     if let link = one.link, exchange(&one.told, with: order) != order { link.send(order) }
     guard one.child == nil, .now >= one.nextAttempt else { return nil }
     if isCapturedWithAnother(one.container) {
@@ -169,6 +211,8 @@ final class ContainerFollower {
     guard plan.guardRules != nil || plan.client.isListening else {
       return "\(one.container.name) waits for node \(plan.client.node)"
     }
+    one.network = one.container.network
+    guard one.network != nil, departures.release(one.network) else { return nil }
     do { one.child = try start(process, one.container) } catch { return "\(error)" }
     return nil
   }
@@ -192,20 +236,11 @@ final class ContainerFollower {
 
   private func tellNode(besides others: [Problem]) {
     let words = ContainerProblems(plan: plan)
-    if .now >= nextLookAtPorts {
-      nextLookAtPorts = .now + Self.portsInterval
-      for (process, one) in followed where !plan.order(for: one.container, isStopping: false).discoversPorts {
-        followed[process]?.openPorts = (try? plan.request(for: one.container)).flatMap {
-          words.openPorts(of: one.container, captured: $0.ports)
-        }
-      }
-    }
     let all = followed.values.sorted { $0.container.name < $1.container.name }
-    let found = all.compactMap {
-      .now > $0.lastCaptured + Self.captureGracePeriod ? words.uncaptured($0.container) : $0.openPorts
-    }
+    let uncaptured = all.filter { .now > $0.lastCaptured + Self.captureGracePeriod }.map { words.uncaptured($0.container) }
+    let blocked = all.filter { $0.report.isBlocked == true }.map { words.blocked($0.container) }
     let late = words.late(all.map(\.container)) { $0.process.flatMap { followed[$0]?.isUnheld } == true }
-    tellNode(found + others + [late].compactMap(\.self))
+    tellNode(uncaptured + blocked + others + [late].compactMap(\.self))
   }
 
   private func tellNode(_ problems: [Problem]) {

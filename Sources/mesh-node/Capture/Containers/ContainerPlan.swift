@@ -24,6 +24,7 @@ struct ContainerPlan {
   private let shared: [String]
   private let onlyProject: String?
   private let ignoresEngineHealth: Bool
+  private let guardsAllPorts: Bool = GuardedPorts.inEnvironment != .declared
 
   /// - Parameter containers: those that exist; none where the arguments are complete.
   init(_ selector: ContainerSelector, _ given: Arguments, engine: ContainerEngine, containers: [EngineContainer]) throws {
@@ -54,7 +55,8 @@ struct ContainerPlan {
       address = options.request.address
     }
     let captured = capture.exclusions.capturedPorts(of: ports, listeningAt: try address.map(Command.applicationAddress) ?? .any)
-    guardRules = capture.failsClosed ? ContainerGuard(selector, ports: captured, exclusions: capture.exclusions) : nil
+    let rules = ContainerGuard(selector, ports: captured, exclusions: capture.exclusions, sealsOtherPorts: guardsAllPorts)
+    guardRules = capture.failsClosed ? rules : nil
     for container in containers.filter(selects) {
       if let obstacle = obstacle(container) { throw CommandFailure(obstacle) }
     }
@@ -138,7 +140,7 @@ struct ContainerPlan {
     if case .name = selector, case .alike(let request) = workloads {
       request.workloadName
     } else {
-      ServiceName.made(of: container.name)
+      container.workloadName
     }
   }
 
@@ -151,16 +153,35 @@ struct ContainerPlan {
   func arguments(for container: EngineContainer) -> [String] {
     let ports = (try? request(for: container).ports) ?? []
     let published = container.published.filter { ports.contains($0.value) }
+    let aliases = isOfProject ? ComposeProject.aliases(of: container) : []
     return describe(container) + published.map { "--label=\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
+      + aliases.map { "--label=\(ContainerLabels.key(ofAlias: $0))=" }
   }
 
-  func order(for container: EngineContainer, isStopping: Bool) -> FollowerSocket.Order {
-    let condition = container.condition
-    let isOverruled = ignoresEngineHealth && (condition == .starting || condition == .unhealthy)
+  /// The name of its service in the mesh.
+  func service(of container: EngineContainer) -> String {
+    if case .alike(let request) = workloads { request.service } else { ComposeProject.meshService(of: container) }
+  }
+
+  /// What keeps calls from it while another replica is healthy.
+  func condition(of container: EngineContainer, wasHealthy: Bool = false) -> EngineContainer.Condition? {
+    let condition = container.condition(wasHealthy: wasHealthy)
+    return ignoresEngineHealth && condition != .paused ? nil : condition
+  }
+
+  func order(for container: EngineContainer, wasHealthy: Bool, isStopping: Bool) -> FollowerSocket.Order {
+    let otherPorts = otherPorts(of: container)
     return FollowerSocket.Order(
-      isOfProject: isOfProject, discoversPorts: isOfProject && ComposeProject.discoversPorts(of: container),
-      notReady: isOverruled ? nil : condition.map { "the container engine says that it is \($0.rawValue)" },
-      isStopping: isStopping)
+      isOfProject: isOfProject, discoversPorts: isOfProject && otherPorts == .named,
+      notReady: condition(of: container, wasHealthy: wasHealthy).map { "the container engine says that it is \($0.rawValue)" },
+      isStopping: isStopping, otherPorts: otherPorts, awaitsSuccessor: otherPorts != .guarded)
+  }
+
+  /// Earlier versions have guarded the undeclared ports of a project's containers too, unless a label listed the ports.
+  private func otherPorts(of container: EngineContainer) -> OtherPorts? {
+    guard guardsAllPorts || isOfProject && container.labels[ComposeLabel.ports] == nil else { return nil }
+    let hasName = if case .alike(let request) = workloads { request.port != 0 } else { !ComposeProject.isOneOff(container) }
+    return hasName ? .named : .guarded
   }
 }
 

@@ -1,4 +1,5 @@
 import Capture
+import Networking
 import Problems
 
 /// What can be wrong with the running containers of an attachment. The follower reports it to the node, and `check` looks itself.
@@ -12,16 +13,12 @@ struct ContainerProblems {
     return Problem(.attachedContainer, "\(text); no policy applies to it", remedy: "journalctl -u \(unit)")
   }
 
-  func openPorts(of container: EngineContainer, captured: [UInt16]) -> Problem? {
-    let open = container.openPorts.subtracting(captured).sorted().map { "\($0)" }
-    guard !open.isEmpty else { return nil }
-    let isListed = container.labels[ComposeLabel.ports] != nil && plan.isOfProject
+  func blocked(_ container: EngineContainer) -> Problem {
+    let service = ComposeProject.service(of: container)
+    let wayOut = plan.isOfProject ? ", or leave it outside the mesh: mesh-node attach \(plan.selector.option) --except \(service)" : ""
     return Problem(
-      .attachedContainer,
-      "the container \(container.name) listens on \(open.joined(separator: ", ")), which is not captured; no policy applies there",
-      severity: .warning,
-      remedy: isListed
-        ? "add it to the label \(ComposeLabel.ports)" : "run mesh-node attach \(plan.selector.option) again, with that --port")
+      .captureBlocked, RedirectProbe.finding(about: [.loopback], in: "the container \(container.name)"),
+      remedy: "let it accept all packets of lo\(wayOut)")
   }
 
   /// - Parameter isUnheld: the follower has seen it start without being asked.

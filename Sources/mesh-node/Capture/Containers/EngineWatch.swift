@@ -12,6 +12,8 @@ final class EngineWatch: @unchecked Sendable {
   struct News {
     /// Nil while they are as before.
     var containers: [EngineContainer]?
+    /// Of all containers of the engine, by name. It comes with `containers`.
+    var addressesInUse: [String: [String]] = [:]
     var signals: [EngineEvent] = []
     var problem: String?
   }
@@ -103,9 +105,11 @@ final class EngineWatch: @unchecked Sendable {
         for network in containers.compactMap(\.network) where !network.isOwn { try closed.rules.loadSeal(in: network) }
         try closed.rules.loadGate(admitting: interfaces, by: closed.host)
       }
+      let addresses = try plan.engine.addressesInUse()
       if events != nil { nextLook = .now + Self.quietInterval }
       tell {
         $0.containers = containers
+        $0.addressesInUse = addresses
         $0.problem = nil
       }
     } catch {

@@ -2,12 +2,9 @@ import Admin
 
 /// Passes what a container's follower knows from the engine on to the node.
 final class FollowerLink {
-  var discovery: PortDiscovery?
   private let socket: FollowerSocket
   private(set) var order: FollowerSocket.Order
-  /// What the node knows.
-  private var told: WorkloadRequest?
-  private var report: FollowerSocket.Report = .init() {
+  var report: FollowerSocket.Report = .init() {
     didSet { if report != oldValue { socket.send(report) } }
   }
 
@@ -23,25 +20,17 @@ final class FollowerLink {
 
   var descriptor: Int32? { socket.hasEnded ? nil : socket.descriptor }
 
-  func update(_ connection: RegistrationConnection) throws {
-    order = socket.receive(FollowerSocket.Order.self) ?? order
+  func readOrder() { order = socket.receive(FollowerSocket.Order.self) ?? order }
+
+  func update(_ connection: RegistrationConnection) {
+    readOrder()
     connection.request.notReady = order.notReady
-    if order.isStopping != report.isWithdrawn { order.isStopping ? withdraw(connection) : resume(connection) }
-    if report.isRegistered { try discovery?.update(connection) }
-    // A closed connection will register with it.
-    let request = connection.request
-    guard connection.descriptor != nil else {
-      told = request
-      report.isRegistered = false
-      return
-    }
-    guard told?.notReady != request.notReady || told?.ports != request.ports else { return }
-    if (try? connection.client.call(AdminAPI.updateWorkload, request, timeout: .seconds(5))) != nil { told = request }
+    connection.request.container?.formerAddresses = order.formerAddresses
+    if !order.isStopping, report.isWithdrawn { resume(connection) }
+    if connection.descriptor == nil { report.isRegistered = false }
   }
 
-  func registered() { report.isRegistered = true }
-
-  private func withdraw(_ connection: RegistrationConnection) {
+  func withdraw(_ connection: RegistrationConnection) {
     let request = connection.request
     if connection.descriptor != nil { _ = try? connection.client.withdraw(request.workloadName, in: request.namespace) }
     connection.request.isWithdrawn = true

@@ -4,15 +4,37 @@ import FoundationEssentials
 import Glibc
 import Networking
 import Primitives
+import SnapshotModel
 
 /// The socket at which a `ContainerFollower` talks with its workloads and with the runtime. Each message is a JSON object.
 final class FollowerSocket {
-  /// From the follower to the `attach --pid` of a container.
+  /// From the follower to the `attach --pid` of a container. After an upgrade, either may be of an earlier version than the other.
   struct Order: Codable, Equatable {
     var isOfProject: Bool
+    /// How versions before 0.4.0 say that all ports are guarded.
     var discoversPorts: Bool
     var notReady: String?
     var isStopping: Bool
+    var otherPorts: OtherPorts?
+    /// See `ContainerRequest`.
+    var formerAddresses: [String]?
+    /// When the container has ended, its registration stays while this is true.
+    var awaitsSuccessor: Bool?
+    /// By the virtual address of each service of the project, the addresses of its containers on this host.
+    var neighbours: [String: [String]]?
+
+    var guardedPorts: OtherPorts? { otherPorts ?? (discoversPorts ? .named : nil) }
+
+    func datagramTargets(within subnets: [AddressBlock]) -> [IPAddress: IPAddress] {
+      var targets: [IPAddress: IPAddress] = [:]
+      for (virtual, addresses) in neighbours ?? [:] {
+        guard let virtual = IPAddress(virtual) else { continue }
+        targets[virtual] = addresses.compactMap { IPAddress($0) }.first { address in
+          !address.isV6 && subnets.contains { $0.contains(address.bytes) }
+        }
+      }
+      return targets
+    }
   }
 
   /// From that process to the follower.
@@ -21,6 +43,9 @@ final class FollowerSocket {
     var isRegistered: Bool = false
     /// It gets no requests, and has answered those that it had.
     var isWithdrawn: Bool = false
+    var hasEnded: Bool?
+    /// The container's own firewall stops captured calls.
+    var isBlocked: Bool?
   }
 
   /// From the runtime, which goes on when the follower closes the connection.

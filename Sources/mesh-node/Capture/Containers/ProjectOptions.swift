@@ -1,5 +1,6 @@
 import Admin
 import Capture
+import Networking
 import Primitives
 
 /// The options of `attach --compose`.
@@ -12,7 +13,7 @@ struct ProjectOptions {
   /// Those that hold for every container.
   let shared: [String]
 
-  /// - Parameter containers: their open ports are remembered, since a container that starts does not listen yet.
+  /// - Parameter containers: the ports that they listen on count as declared, which gives them names and protocols.
   init(_ given: Arguments, namespace defaultNamespace: String, containers: [EngineContainer]) throws {
     if let other = AttachOptions.all.map(\.name).first(where: {
       !Self.allowed.contains($0) && (given.flag($0) || given.value($0) != nil)
@@ -63,5 +64,15 @@ struct ProjectOptions {
 }
 
 extension EngineContainer {
-  var openPorts: Set<UInt16> { process.map(PortDiscovery.openPorts) ?? [] }
+  /// The ports at which other containers can call it.
+  var listeningPorts: Set<UInt16> {
+    let listeners = (try? network?.inside { ListenerTable().entries() }) ?? []
+    return Set(listeners.filter { !$0.address.isLoopback }.map(\.port))
+  }
+
+  /// Without those that the kernel seems to have chosen.
+  fileprivate var openPorts: Set<UInt16> {
+    let grpcPort: UInt16 = 50_051
+    return listeningPorts.filter { !EphemeralPorts.ofContainers.contains($0) || $0 == grpcPort }
+  }
 }

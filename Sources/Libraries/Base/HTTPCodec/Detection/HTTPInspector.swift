@@ -8,7 +8,7 @@ public enum HTTPInspector: Hashable, Sendable {
   /// HTTP/2 with prior knowledge (RFC 9113 3.4).
   case http2
   case tls
-  /// None of the above: relayed as it is.
+  /// None of the above, or a request for a forward proxy: relayed as it is.
   case opaque
 
   private static let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
@@ -63,6 +63,7 @@ public enum HTTPInspector: Hashable, Sendable {
       guard position + offset < bytes.count else { return .undecided }
       guard bytes[position + offset] == version[offset] else { return .opaque }
     }
-    return .http1
+    // The target of a CONNECT and an absolute one are for the application to follow (RFC 9112 3.2).
+    return bytes[target] == ASCII.slash || bytes[target] == ASCII.asterisk ? .http1 : .opaque
   }
 }

@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 import Primitives
 
@@ -9,6 +10,17 @@ public struct ConnectionAttempt {
   public init(_ address: SocketAddress) {
     self.address = address
     started = Result { () throws(SystemError) in try Socket.connect(to: address).release() }
+  }
+
+  /// - Parameter mark: of its packets; it needs CAP_NET_ADMIN.
+  public init(_ address: SocketAddress, mark: UInt32) {
+    self.address = address
+    started = Result { () throws(SystemError) in
+      let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), "connect to \(address)"))
+      _ = try SystemError.check(cl_set_mark(socket.descriptor, mark), "mark a connection")
+      try socket.beginConnecting(to: address)
+      return socket.release()
+    }
   }
 
   /// Blocks until the connection is made, and closes it. Returns the reason when it was not made. Call it exactly once.

@@ -26,7 +26,11 @@ public final class PrivateNetwork: Sendable {
   /// Where the application listens, as it is called inside.
   public let application: IPAddress
   /// Nil where the network has nothing but loopback, and from a process of an earlier version.
-  public let container: ContainerInterfaces?
+  public var container: ContainerInterfaces? { interfaces.withLock { $0 } }
+  /// Nil from a process of an earlier version, whose rules also lack `SYNQueue.Verdict.direct`.
+  public let listeners: ListenerTable?
+  public let clientAddresses: ClientAddressWay = .init()
+  private let interfaces: Mutex<ContainerInterfaces?>
   private let maker: (name: String, process: Int32)
   /// Stream sockets of the application's address family.
   private let stock: SocketStock
@@ -49,10 +53,13 @@ public final class PrivateNetwork: Sendable {
     let connection = try Self.connect(toMaker: name, process)
     var listening: [UInt16: Int32] = [:]
     var others: [Int32] = []
+    var table: ListenerTable?
     _ = SocketStock.send(0, to: connection.descriptor)
     for descriptor in SocketStock.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) ?? [] {
       if let port = Socket.address(descriptor, getsockname)?.port {
         if let former = listening.updateValue(descriptor, forKey: port) { close(former) }
+      } else if Self.netlinkProtocol(of: descriptor) == ListenerTable.netlinkProtocol {
+        table = ListenerTable(adopting: descriptor)
       } else {
         others.append(descriptor)
       }
@@ -66,11 +73,18 @@ public final class PrivateNetwork: Sendable {
     self.listening = listening
     self.application = application
     self.address = address
-    self.container = container
+    listeners = table
+    interfaces = Mutex(container)
     maker = (name, process)
     stock = SocketStock(from: connection, size: SocketLimits.privateSocketsKept)
     // Its first query should not have to wait for these.
     for kind in [InsideSocketKind.datagramV4, .netfilter] { _ = stock(of: kind) }
+  }
+
+  private static func netlinkProtocol(of descriptor: Int32) -> Int32? {
+    var number: Int32 = 0
+    var length = socklen_t(MemoryLayout<Int32>.size)
+    return getsockopt(descriptor, SOL_SOCKET, SO_PROTOCOL, &number, &length) == 0 ? number : nil
   }
 
   private static func connect(toMaker name: String, _ process: Int32) throws(SystemError) -> Socket {
@@ -89,46 +103,65 @@ public final class PrivateNetwork: Sendable {
   /// The ports that it can be listened at.
   public var ports: Set<UInt16> { Set(listening.keys) }
 
+  /// Takes a container's interfaces as they are now.
+  public func use(_ new: ContainerInterfaces) { interfaces.withLock { $0 = new } }
+
   // MARK: Sockets
 
   /// Begins to connect to the application.
   ///
-  /// - Parameter source: the address that it sees, where the network allows that one.
-  func connect(port: UInt16, from source: SocketAddress?) throws(SystemError) -> Socket {
-    let operation = "connect to \(SocketAddress.ip(application, port: port)) in the network of \(address)"
-    guard let descriptor = stock.take() else { throw SystemError(operation, code: EHOSTUNREACH) }
-    let socket = Socket(adopting: descriptor)
-    _ = cl_set_no_delay(descriptor)
-    do throws(SystemError) {
-      // The application could not answer an address to which it has no route.
-      if let source, source.ip.map({ container?.hasRoute(to: $0) ?? true }) ?? true {
-        _ = cl_set_reuse_address(descriptor)
-        try Socket.bind(descriptor, to: source)
-      }
-    } catch {
-      // Sockets from a process of an earlier version are not transparent. The application then sees its own address.
-      if error.code != EADDRNOTAVAIL || application.isLoopback { throw error }
-    }
-    let result = SocketAddress.ip(application, port: port).withSockaddr { Glibc.connect(descriptor, $0, $1) }
-    if let result, result < 0, errno != EINPROGRESS, errno != EINTR { throw .last(operation) }
+  /// - Parameter source: an address of its own network, for an application on loopback.
+  func connect(port: UInt16, from source: IPAddress?) throws(SystemError) -> Socket {
+    let server = address(ofPort: port, for: nil)
+    let socket = try makeSocket(like: server)
+    try socket.beginConnecting(to: .ip(server, port: port), from: source.flatMap { hasRoute(to: $0) ? $0 : nil })
+    return socket
+  }
+
+  /// The same from a client's address, where the application can answer that.
+  func connect(port: UInt16, as client: IPAddress) throws(SystemError) -> Socket {
+    let server = address(ofPort: port, for: client)
+    guard client.isV6 == server.isV6, hasRoute(to: client),
+      let socket = try clientAddresses.connect(to: .ip(server, port: port), as: client, make: makeSocket)
+    else { return try connect(port: port, from: nil) }
     return socket
   }
 
   /// Begins to connect as the container itself would: from its address, by its routes, and through the engine's packet rules.
-  public func connect(outTo server: SocketAddress, isDatagram: Bool = false) throws(SystemError) -> Socket {
-    let operation = "connect to \(server) from the network of \(address)"
-    let isV6 = server.family == AF_INET6
-    let kind: InsideSocketKind = isDatagram ? isV6 ? .datagramV6 : .datagramV4 : isV6 ? .streamV6 : .streamV4
-    guard server.ip != nil, let descriptor = !isDatagram && isV6 == application.isV6 ? stock.take() : stock(of: kind)?.take()
-    else {
-      throw SystemError(operation, code: EHOSTUNREACH)
+  public func connect(outTo server: SocketAddress, from source: IPAddress? = nil, isDatagram: Bool = false) throws(SystemError)
+    -> Socket
+  {
+    let kind: InsideSocketKind = server.family == AF_INET6 ? .datagramV6 : .datagramV4
+    guard let ip = server.ip else { throw noSocket }
+    let socket: Socket
+    if isDatagram {
+      guard let descriptor = stock(of: kind)?.take() else { throw noSocket }
+      socket = Socket(adopting: descriptor)
+    } else {
+      socket = try makeSocket(like: ip)
     }
-    let socket = Socket(adopting: descriptor)
-    if !isDatagram { _ = cl_set_no_delay(descriptor) }
-    let result = server.withSockaddr { Glibc.connect(descriptor, $0, $1) }
-    if result != 0, errno != EINPROGRESS, errno != EINTR { throw .last(operation) }
+    try socket.beginConnecting(to: server, from: source)
     return socket
   }
+
+  /// A server may listen on only one of a container's addresses.
+  private func address(ofPort port: UInt16, for client: IPAddress?) -> IPAddress {
+    guard let container, !application.isLoopback else { return application }
+    let own = container.own
+    guard own.count > 1, let open = listeners?.entries(port: port) else { return own.contains(application) ? application : own.first ?? application }
+    return container.address(among: open, for: client, usual: application) ?? application
+  }
+
+  private func hasRoute(to address: IPAddress) -> Bool { container?.hasRoute(to: address) ?? true }
+
+  private func makeSocket(like address: IPAddress) throws(SystemError) -> Socket {
+    let maker = address.isV6 == application.isV6 ? stock : stock(of: address.isV6 ? .streamV6 : .streamV4)
+    guard let descriptor = maker?.take() else { throw noSocket }
+    _ = cl_set_no_delay(descriptor)
+    return Socket(adopting: descriptor)
+  }
+
+  private var noSocket: SystemError { SystemError("make a socket in the network of \(address)", code: EHOSTUNREACH) }
 
   /// Nil unless the network is a container's.
   public func makeConntrackTable() -> ConntrackTable? { stock(of: .netfilter)?.take().map(ConntrackTable.init(adopting:)) }

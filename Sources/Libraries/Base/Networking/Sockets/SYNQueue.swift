@@ -10,6 +10,8 @@ public final class SYNQueue: Sendable {
     case drop = 0
     case accept = 0x6D65_7301
     case reset, unreachable
+    /// The connection is not redirected.
+    case direct
   }
 
   /// A SYN that waits. It needs exactly one verdict: the kernel does not retransmit it meanwhile.

@@ -22,19 +22,29 @@ public struct Socket: ~Copyable {
   /// Begins to connect. Writable readiness tells the end; then ask `pendingError`.
   public static func connect(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError) -> Socket {
     if let ip = address.ip, let port = address.port, let inside = PrivateNetworks.at(ip) {
-      return try inside.connect(port: port, from: source.map { .ip($0, port: 0) })
+      return try inside.connect(port: port, from: source)
     }
     let operation = "connect to \(address)"
     if let ip = address.ip, PrivateNetworks.isStale(ip) { throw SystemError(operation, code: ECONNREFUSED) }
     let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), operation))
     if address.ip != nil { _ = cl_set_no_delay(socket.descriptor) }
-    if let source { try bind(socket.descriptor, to: .ip(source, port: 0)) }
-    guard let result = address.withSockaddr({ Glibc.connect(socket.descriptor, $0, $1) }) else {
-      throw SystemError(operation, code: ENAMETOOLONG)
+    try socket.beginConnecting(to: address, from: source)
+    return socket
+  }
+
+  borrowing func beginConnecting(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError) {
+    if let source {
+      // IP_BIND_ADDRESS_NO_PORT lets `connect` choose the port, which connections to different servers can then share.
+      var isOn: Int32 = 1
+      _ = setsockopt(descriptor, Int32(IPPROTO_IP), IP_BIND_ADDRESS_NO_PORT, &isOn, socklen_t(MemoryLayout<Int32>.size))
+      try Self.bind(descriptor, to: .ip(source, port: 0))
+    }
+    let descriptor = descriptor
+    guard let code = address.withSockaddr({ Glibc.connect(descriptor, $0, $1) < 0 ? errno : 0 }) else {
+      throw SystemError("connect to \(address)", code: ENAMETOOLONG)
     }
     // EINTR leaves the connection in progress, as EINPROGRESS does (connect(2)).
-    if result < 0, errno != EINPROGRESS, errno != EINTR { throw .last(operation) }
-    return socket
+    if code != 0, code != EINPROGRESS, code != EINTR { throw SystemError("connect to \(address)", code: code) }
   }
 
   /// A socket that sends datagrams to this address, and receives what comes from there.

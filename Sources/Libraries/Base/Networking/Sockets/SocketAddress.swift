@@ -234,3 +234,8 @@ extension IPAddress {
     return false
   }
 }
+
+extension IPAddress {
+  /// Whether it lies in a range from which the mesh gives services their addresses.
+  public var isVirtual: Bool { AddressBlock.virtual.contains { $0.contains(unmapped.bytes) } }
+}

@@ -30,6 +30,16 @@ public enum SocketLimits {
   static let storedNameBytesMax = 92 << 10
   /// Source ports that a transparent connection tries: a port is taken only by a server of the host or by the same client.
   static let transparentPortAttempts = 64
+  /// How long a client's address is not tried again after a firewall has stopped it.
+  static let closedWayKnownFor: Duration = .seconds(30)
+  /// How long that is reported, so that an operator who comes after the call still learns of it.
+  static let closedWayReportedFor: Duration = .seconds(15 * 60)
+  /// Clients for which that is remembered in one network. A host has some hundred containers.
+  static let closedWaysMax: Int = 4_096
+  /// For a handshake over loopback on a busy host. A proxy thread waits for it only after a connection has not been accepted at once.
+  static let loopbackHandshake: Duration = .milliseconds(20)
+  /// By how much such a handshake may follow a later one, where the kernel spreads packets over processors.
+  static let loopbackLag: Duration = .milliseconds(2)
   /// Bytes of a Unix socket's path (`sun_path` less its NUL).
   public static let unixPathBytesMax = 107
   /// SYNs of one workload that wait for the node; as many as a listener's usual backlog. Further ones are redirected at once.

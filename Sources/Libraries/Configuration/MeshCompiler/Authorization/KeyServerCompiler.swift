@@ -77,7 +77,7 @@ struct KeyServerCompiler: Sendable {
   ) -> KeyServer? {
     guard let host = host(of: url, in: namespace, settings, pool.catalog),
       let service = service(of: host, settings, pool.catalog),
-      let port = pool.catalog.entries[service].service.ports.firstIndex(where: { $0.number == url.port })
+      let port = pool.catalog.entries[service].service.port(url.port)
     else { return nil }
     let entry = pool.catalog.entries[service]
     // Only listed addresses can be judged before a call.

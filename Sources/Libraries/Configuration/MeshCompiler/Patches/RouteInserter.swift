@@ -103,7 +103,7 @@ extension ClusterPool {
   /// - Parameter name: `outbound|port|subset|host`.
   fileprivate mutating func cluster(_ name: String, _ client: ClientScope) -> ClusterIndex? {
     guard let parts = ClusterName(name), let service = catalog.index(ofHost: parts.host, seenFrom: client.namespace),
-      let port = catalog.entries[service].service.ports.firstIndex(where: { $0.number == UInt16(parts.port) })
+      let port = UInt16(parts.port).flatMap(catalog.entries[service].service.port)
     else { return nil }
     return cluster(service: service, port: port, subset: parts.subset.isEmpty ? nil : parts.subset, client: client)
   }

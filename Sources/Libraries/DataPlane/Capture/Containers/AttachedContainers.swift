@@ -25,7 +25,7 @@ public struct AttachedContainers: Hashable, Sendable {
   public func files(arguments: [String], socketUnit: String?) -> [String: String] {
     let header = "# Written by `mesh-node attach`, removed by `mesh-node detach \(selector.option)`."
     return [
-      optionsFile.path: [OptionsFile.line("ATTACH_OPTIONS", selector.arguments + arguments)],
+      optionsFile.path: [OptionsFile.line("ATTACH_OPTIONS", selector.arguments + arguments), GuardedPorts.all.assignment],
       dropInPath: ["[Unit]"] + (socketUnit.map { ["Wants=\($0)"] } ?? []),
     ].mapValues { ([header] + $0).joined(separator: "\n") + "\n" }
   }

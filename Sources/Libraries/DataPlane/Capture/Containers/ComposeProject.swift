@@ -22,6 +22,9 @@ public struct ComposeProject: Sendable {
   /// By service, ports besides those that its containers declare.
   public var furtherPorts: [String: Set<UInt16>] = [:]
 
+  /// As for every name in the DNS.
+  private static let aliasBytesMax: Int = 253
+
   public init(portsMax: Int) { self.portsMax = portsMax }
 
   public static func service(of container: EngineContainer) -> String { container.labels[ComposeLabel.service] ?? "" }
@@ -37,7 +40,7 @@ public struct ComposeProject: Sendable {
 
   /// The values of `--port`. A container of `docker compose run` has the service's identity, and gets none of its calls.
   public func ports(of container: EngineContainer) -> [String] {
-    guard container.labels[ComposeLabel.oneOff] != "True" else { return [] }
+    guard !Self.isOneOff(container) else { return [] }
     if let written = container.labels[ComposeLabel.ports] { return Self.items(written) }
     let service = Self.service(of: container)
     let further = (furtherPorts[service] ?? []).subtracting(container.ports).sorted()
@@ -50,7 +53,7 @@ public struct ComposeProject: Sendable {
 
   /// The host names under which the gateways are to serve it.
   public static func exposedHosts(of container: EngineContainer) -> [String] {
-    container.labels[ComposeLabel.oneOff] == "True" ? [] : items(container.labels[ComposeLabel.expose] ?? "").sorted()
+    isOneOff(container) ? [] : items(container.labels[ComposeLabel.expose] ?? "").sorted()
   }
 
   /// It says the protocol, where that is known.
@@ -58,14 +61,31 @@ public struct ComposeProject: Sendable {
     "\(KnownSoftware(containerNamed: service).protocolName(of: port) ?? "port")-\(port)"
   }
 
-  /// Whether it also gets the ports that it opens without declaring them.
-  public static func discoversPorts(of container: EngineContainer) -> Bool {
-    container.labels[ComposeLabel.oneOff] != "True" && container.labels[ComposeLabel.ports] == nil
+  public static func isOneOff(_ container: EngineContainer) -> Bool { container.labels[ComposeLabel.oneOff] == "True" }
+
+  /// The name of its service in the mesh.
+  public static func meshService(of container: EngineContainer) -> String {
+    let written = service(of: container)
+    return container.extras.hasRivalService ? ServiceName.distinct(of: written) : ServiceName.made(of: written)
+  }
+
+  /// The further names under which the project's containers know its service. The name that Compose makes for a replica, and its id,
+  /// mean that one container.
+  public static func aliases(of container: EngineContainer) -> [String] {
+    guard !isOneOff(container) else { return [] }
+    let written = service(of: container)
+    let generated = ["-", "_"].map { [container.project ?? "", written, ""].joined(separator: $0).lowercased() }
+    let names = Set(([written] + container.extras.aliases).map { $0.lowercased() }).filter { name in
+      let isID = name.count == 12 && name.allSatisfy(\.isHexDigit)
+      guard name.utf8.count <= Self.aliasBytesMax, !name.contains("=") else { return false }
+      return !isID && !generated.contains { name.hasPrefix($0) && name.dropFirst($0.count).allSatisfy(\.isNumber) }
+    }
+    return Array(names.subtracting([meshService(of: container)]).sorted().prefix(CaptureLimits.aliasesMax))
   }
 
   /// Of `attach --pid`, without the namespace.
   public func arguments(for container: EngineContainer) -> [String] {
-    let service = ServiceName.made(of: Self.service(of: container))
+    let service = Self.meshService(of: container)
     // Images have a label `version`, too, with any text.
     let usual = container.labels["version"].flatMap { $0.first == "v" && ServiceName.made(of: $0) == $0 ? $0 : nil }
     let version = container.labels[ComposeLabel.version] ?? usual ?? "v1"

@@ -9,8 +9,11 @@ public struct ContainerGuard: Sendable {
   private let tableName: String
   private let ports: [UInt16]
   private let exclusions: Exclusions
+  private let sealsOtherPorts: Bool
 
-  public init(_ selector: ContainerSelector, ports: [UInt16], exclusions: Exclusions) {
+  /// - Parameter ports: the gate holds only these, since it also stands before containers that are not attached.
+  public init(_ selector: ContainerSelector, ports: [UInt16], exclusions: Exclusions, sealsOtherPorts: Bool = false) {
+    self.sealsOtherPorts = sealsOtherPorts
     tableName = Self.tableName(selector)
     self.ports = ports
     self.exclusions = exclusions
@@ -31,12 +34,18 @@ public struct ContainerGuard: Sendable {
 
   /// Lets pass only the connections that the rules of capture have led to the node.
   var seal: PacketTable {
-    let inbound = Rule.inbound(to: ports, exclusions, ["\(Rule.newConnection) socket transparent 0 drop"])
-    var outbound = ["meta mark \(PrivateNetwork.mark) accept", "fib daddr type local accept"]
+    let scope = sealsOtherPorts ? InboundScope(listenersOf: nil, exclusions) : InboundScope(ports: ports, exclusions)
+    let inbound = scope?.rules(["\(Rule.newConnection) socket transparent 0 drop"]) ?? []
+    let redirected = Rule.set(PrivateNetwork.Port.calls + PrivateNetwork.Port.longNames)
+    var outbound = ["meta mark \(PrivateNetwork.mark) accept", HoldRules.acceptDirect, "fib daddr type local accept"]
+    outbound.append("ct status dnat meta l4proto tcp ct reply proto-src \(redirected) accept")
     outbound += Rule.acceptOutbound(exclusions) + ["tcp flags & (syn | ack) == syn drop"]
     return PacketTable(
       name: tableName, isOwned: false,
-      chains: [Chain("inbound", .beforeDelivery, inbound), Chain("outbound", .output, outbound)])
+      chains: [
+        Chain("time_wait", .prerouting, InboundScope.endTimeWait(for: [scope].compactMap(\.self))),
+        Chain("inbound", .beforeDelivery, inbound), Chain("outbound", .output, outbound),
+      ])
   }
 
   public func loadGate(admitting interfaces: Set<UInt32>, by host: Nftables) throws(CaptureError) {

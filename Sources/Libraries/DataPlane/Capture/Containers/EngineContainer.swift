@@ -4,11 +4,14 @@ import Glibc
 public struct EngineContainer: Sendable, Codable {
   /// An entry of `GET /containers/json`.
   public struct Summary: Decodable {
-    private enum CodingKeys: String, CodingKey { case id = "Id", names = "Names", labels = "Labels" }
+    private enum CodingKeys: String, CodingKey { case id = "Id", names = "Names", labels = "Labels", network = "NetworkSettings" }
 
     public let id: String
     public let labels: [String: String]?
     private let names: [String]?
+    private let network: Networks?
+
+    public var addresses: [String] { network?.addresses ?? [] }
 
     /// Docker also lists the aliases of links, such as `/web/db`.
     public var name: String? { names?.map { String($0.drop { $0 == "/" }) }.first { !$0.contains("/") } }
@@ -25,20 +28,64 @@ public struct EngineContainer: Sendable, Codable {
     fileprivate let config: Settings?
     fileprivate var hostConfig: Settings?
     fileprivate let network: Settings?
+    fileprivate let networks: Networks?
+
+    public init(from decoder: any Decoder) throws {
+      let fields = try decoder.container(keyedBy: CodingKeys.self)
+      name = try fields.decodeIfPresent(String.self, forKey: .name)
+      state = try fields.decode(State.self, forKey: .state)
+      config = try fields.decodeIfPresent(Settings.self, forKey: .config)
+      hostConfig = try fields.decodeIfPresent(Settings.self, forKey: .hostConfig)
+      network = try fields.decodeIfPresent(Settings.self, forKey: .network)
+      networks = try fields.decodeIfPresent(Networks.self, forKey: .network)
+    }
   }
 
   fileprivate struct State: Decodable {
-    private enum CodingKeys: String, CodingKey { case process = "Pid", health = "Health", isPaused = "Paused" }
+    private enum CodingKeys: String, CodingKey { case process = "Pid", health = "Health", isPaused = "Paused", status = "Status" }
 
     struct Health: Decodable {
-      private enum CodingKeys: String, CodingKey { case status = "Status" }
+      private enum CodingKeys: String, CodingKey { case status = "Status", failingStreak = "FailingStreak" }
 
       let status: String?
+      let failingStreak: Int?
     }
 
     let process: pid_t
     let health: Health?
     let isPaused: Bool?
+    let status: String?
+  }
+
+  fileprivate struct Networks: Decodable {
+    private enum CodingKeys: String, CodingKey { case all = "Networks" }
+
+    struct Network: Decodable {
+      private enum CodingKeys: String, CodingKey { case v4 = "IPAddress", v6 = "GlobalIPv6Address", aliases = "Aliases" }
+
+      let v4: String?
+      let v6: String?
+      let aliases: [String]?
+    }
+
+    let all: [String: Network?]?
+
+    private var sorted: [Network] { (all ?? [:]).sorted { $0.key < $1.key }.compactMap(\.value) }
+    var addresses: [String] { sorted.flatMap { [$0.v4, $0.v6] }.compactMap(\.self).filter { !$0.isEmpty } }
+    var aliases: [String] { sorted.flatMap { $0.aliases ?? [] } }
+  }
+
+  /// The facts that a hook of an earlier version does not send.
+  public struct Extras: Sendable, Codable, Equatable {
+    public var addresses: [String] = []
+    var aliases: [String] = []
+    /// It is about to start: Compose makes a successor before it stops a container.
+    public var isPending: Bool = false
+    /// Docker also calls a container starting after its own restart, and unhealthy after a pause.
+    public var hasFailedProbe: Bool = false
+    /// Whether its name, and that of its service, would be another's in the mesh.
+    public var hasRivalName: Bool = false
+    public var hasRivalService: Bool = false
   }
 
   fileprivate struct HealthCheck: Decodable {
@@ -93,6 +140,12 @@ public struct EngineContainer: Sendable, Codable {
   public let ports: [UInt16]
   /// The container's port, by the host's. Ports that only one address of the host has are left out.
   public let published: [UInt16: UInt16]
+  private var storedExtras: Extras?
+
+  public var extras: Extras {
+    get { storedExtras ?? Extras() }
+    set { storedExtras = newValue }
+  }
 
   init(
     name: String, labels: [String: String], process: pid_t?, condition: Condition?, networkMode: String, bindings: [Binding],
@@ -131,6 +184,10 @@ public struct EngineContainer: Sendable, Codable {
       networkMode: details.hostConfig?.networkMode ?? "", bindings: bindings,
       exposed: (details.config?.exposed ?? [:]).keys.flatMap(Self.tcpPorts), runtime: details.hostConfig?.runtime,
       stopSignal: details.config?.stopSignal)
+    extras.addresses = details.networks?.addresses ?? []
+    extras.aliases = details.networks?.aliases ?? []
+    extras.isPending = ["created", "restarting"].contains(details.state.status)
+    extras.hasFailedProbe = details.state.health?.failingStreak ?? 0 > 0
   }
 
   /// From Docker's files, for a container whose process waits to be started. Meanwhile the engine answers no question about it.
@@ -161,6 +218,28 @@ public struct EngineContainer: Sendable, Codable {
 
   /// It has joined the network of another container.
   public var isGuestInNetwork: Bool { networkMode.hasPrefix("container:") }
+
+  /// - Parameter wasHealthy: the same process has passed the engine's check before, and then counts until a probe fails.
+  public func condition(wasHealthy: Bool) -> Condition? {
+    wasHealthy && condition != .paused && !extras.hasFailedProbe ? nil : condition
+  }
+
+  /// Its name as a workload.
+  public var workloadName: String {
+    extras.hasRivalName || ServiceName.isCut(name) ? ServiceName.distinct(of: name) : ServiceName.made(of: name)
+  }
+
+  /// The same container, knowing whether others would get its names.
+  public func among(_ others: [EngineContainer]) -> EngineContainer {
+    var container = self
+    container.extras.hasRivalName = ServiceName.hasRival(name, among: others.map(\.name))
+    container.extras.hasRivalService = ServiceName.hasRival(ComposeProject.service(of: self), among: others.map(ComposeProject.service))
+    return container
+  }
+
+  public func hasOtherRivals(than other: EngineContainer) -> Bool {
+    (extras.hasRivalName, extras.hasRivalService) != (other.extras.hasRivalName, other.extras.hasRivalService)
+  }
 
   public var project: String? { labels[ComposeLabel.project] }
 

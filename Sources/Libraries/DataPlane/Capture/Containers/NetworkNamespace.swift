@@ -45,8 +45,11 @@ public struct NetworkNamespace: Sendable, Hashable {
     return Set(sequence(first: list) { $0 + 1 }.lazy.map(\.pointee.if_index).prefix { $0 != 0 })
   }
 
-  /// A session with its packet filter. The calling thread enters the namespace to open it, and returns.
-  func nftables() throws(CaptureError) -> Nftables {
+  /// A session with its packet filter.
+  func nftables() throws(CaptureError) -> Nftables { try inside { () throws(CaptureError) in try Nftables() } }
+
+  /// The calling thread enters the namespace for `body`, and returns.
+  public func inside<Value>(_ body: () throws(CaptureError) -> Value) throws(CaptureError) -> Value {
     let own = open(Self.ownPath, O_RDONLY | O_CLOEXEC)
     let other = open(path, O_RDONLY | O_CLOEXEC)
     defer { for descriptor in [own, other] where descriptor >= 0 { close(descriptor) } }
@@ -56,6 +59,6 @@ public struct NetworkNamespace: Sendable, Hashable {
       let returned = cl_enter_network(own)
       precondition(returned == 0, "a thread may return to the network that it came from")
     }
-    return try Nftables()
+    return try body()
   }
 }

@@ -31,6 +31,16 @@ final class AddressedCall {
 /// whole networks local, too.
 struct HostAddresses {
   private var known: [IPAddress: (isOwn: Bool, until: Instant)] = [:]
+  /// By whether it is of IPv6.
+  private var virtualSources: [Bool: (address: IPAddress?, until: Instant)] = [:]
+
+  /// The address from which the kernel calls virtual addresses, unless the caller binds another.
+  mutating func usualSource(toVirtual address: IPAddress, at now: Instant) -> IPAddress? {
+    if let last = virtualSources[address.isV6], now < last.until { return last.address }
+    let source = try? Socket.datagrams(to: .ip(address, port: 1)).localAddress?.ip
+    virtualSources[address.isV6] = (source, now + ProxyLimits.hostAddressKnownFor)
+    return source
+  }
 
   /// The application of this node that a connection to this address gets to.
   mutating func application(at address: SocketAddress, in state: ServingState, now: Instant) -> AddressedApplication? {

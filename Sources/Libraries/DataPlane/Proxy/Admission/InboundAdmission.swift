@@ -42,7 +42,11 @@ struct InboundAdmission {
     if let index = target.cluster, let endpoint = snapshot.inbound[index].endpoints.first {
       return (endpoint.address, endpoint.port)
     }
-    return (snapshot.localWorkloads[target.localWorkload].address, target.port)
+    let workload = snapshot.localWorkloads[target.localWorkload]
+    guard target.isUndeclared else { return (workload.address, target.port) }
+    let address = (newer ?? state).otherPorts.address(ofPort: target.port, of: workload, at: target.localWorkload)
+    // The kernel refuses a connection to port 0 as it does at a closed port.
+    return address.map { ($0, target.port) } ?? (workload.address, 0)
   }
 
   /// The pool's key for connections to the application. With limits it is the same for all ways in. Otherwise it has the address:

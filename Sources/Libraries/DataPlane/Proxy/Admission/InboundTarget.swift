@@ -24,6 +24,8 @@ struct InboundTarget: Sendable, Hashable {
   var isAmbiguous = false
   /// The workload has the label of `LegacyHTTP`.
   var isLegacyHTTP = false
+  /// The workload was not registered with this port, so the kernel has to say whether it is the one that listens there.
+  var isUndeclared: Bool = false
 
   /// The workload's side of a call, for metrics.
   ///
@@ -47,11 +49,16 @@ struct InboundTargets: Sendable {
   /// The ports of applications that were registered with an address of their host. Loopback addresses may stand for hosts of their own.
   private(set) var byPort: [UInt16: InboundTarget] = [:]
   var isEmpty: Bool { byAddress.isEmpty }
-  private let byName: ByteTable<InboundTarget>
+  /// By server name and by index, the pattern for the undeclared ports of each workload that has them guarded.
+  private var othersByName: [[UInt8]: InboundTarget] = [:]
+  private var othersByWorkload: [Int: InboundTarget] = [:]
+  /// The indexes of those, by their registered addresses.
+  private var othersByAddress: [IPAddress: Int] = [:]
+  private var byName: ByteTable<InboundTarget> = ByteTable([])
   /// The ports that take datagrams, by server names of their own.
   private(set) var udp: [[UInt8]: InboundTarget] = [:]
   /// Server names on the mesh port, and the local workload that each is of.
-  let names: [(key: [UInt8], value: Int)]
+  private(set) var names: [(key: [UInt8], value: Int)] = []
 
   init(_ snapshot: MeshSnapshot) {
     var named: [(key: [UInt8], value: InboundTarget)] = []
@@ -59,6 +66,7 @@ struct InboundTargets: Sendable {
       byWorkload.append([])
       guard snapshot.workloads.indices.contains(workload.workload) else { continue }
       let facts = snapshot.workloads[workload.workload]
+      if let kind = OtherPorts(labels: facts.labels) { addOtherPorts(kind, of: workload, facts, at: index) }
       for (position, port) in workload.ports.enumerated() {
         let declared = workload.declaration(ofPort: position, behind: snapshot.services)
         var target = InboundTarget(
@@ -87,14 +95,47 @@ struct InboundTargets: Sendable {
     }
     byName = ByteTable(named)
     let datagrams = udp.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-    names = (named + datagrams).map { ($0.key, $0.value.localWorkload) }
+    let others = othersByName.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    names = (named + datagrams + others).map { ($0.key, $0.value.localWorkload) }
+  }
+
+  private mutating func addOtherPorts(
+    _ kind: OtherPorts, of workload: LocalWorkload, _ facts: WorkloadFacts, at index: Int
+  ) {
+    // Units share their address, and one must not get a connection that was made to another.
+    var target = InboundTarget(
+      localWorkload: index, port: OtherPorts.number, service: workload.ownService, protocol: .auto, declared: .auto,
+      endpoint: UpstreamKey.endpoint("\(facts.key) \(workload.address)", OtherPorts.number))
+    target.isAmbiguous = true
+    target.isLegacyHTTP = LegacyHTTP.isSet(in: facts.labels)
+    target.isUndeclared = true
+    othersByWorkload[index] = target
+    if let address = IPAddress(workload.address) { othersByAddress[address] = index }
+    if kind != .guarded { othersByName[Self.serverName(OtherPorts.number, facts)] = target }
+  }
+
+  /// Nil unless the workload has its undeclared ports guarded.
+  func otherPort(_ port: UInt16, ofLocal index: Int) -> InboundTarget? {
+    guard var target = othersByWorkload[index] else { return nil }
+    target.port = port
+    target.endpoint &+= UInt64(port)
+    return target
+  }
+
+  /// - Parameter network: the address that stands for a container's network.
+  func otherPort(_ port: UInt16, inNetwork network: IPAddress) -> InboundTarget? {
+    othersByAddress[network].flatMap { otherPort(port, ofLocal: $0) }
   }
 
   static func serverName(_ port: UInt16, _ facts: WorkloadFacts) -> [UInt8] {
     Array(Endpoint.MeshRoute.serverName(port: port, workload: facts.name, namespace: facts.namespace).utf8)
   }
 
-  subscript(serverName: [UInt8]) -> InboundTarget? { byName[serverName] }
+  subscript(serverName: [UInt8]) -> InboundTarget? {
+    if let declared = byName[serverName] { return declared }
+    guard !othersByName.isEmpty, let (port, name) = OtherPorts.split(serverName: serverName) else { return nil }
+    return othersByName[name].flatMap { otherPort(port, ofLocal: $0.localWorkload) }
+  }
 
   /// The port whose application listens there.
   func at(_ address: SocketAddress) -> InboundTarget? {
@@ -114,7 +155,7 @@ struct InboundTargets: Sendable {
   /// A port that the workload was not registered with is one of its ports all the same.
   func port(_ port: UInt16, ofLocal index: Int, at address: String) -> InboundTarget {
     for target in byWorkload[index] where target.port == port { return target }
-    return InboundTarget(
+    return otherPort(port, ofLocal: index) ?? InboundTarget(
       localWorkload: index, port: port, service: nil, protocol: .auto, declared: .auto,
       endpoint: UpstreamKey.endpoint(address, port), isLegacyHTTP: isLegacyHTTP(ofLocal: index))
   }

@@ -16,6 +16,7 @@ struct ByteStream: ~Copyable {
   private let session: TLSSession?
   private(set) var isHandshaking: Bool
   private var isOpen = true
+  private var resetsOnCrash: Bool = false
 
   /// Plaintext.
   init(_ socket: consuming Socket) {
@@ -46,7 +47,9 @@ struct ByteStream: ~Copyable {
   /// Moves the connection into a value of another owner; this one is closed afterwards.
   mutating func handOver() -> ByteStream {
     isOpen = false
-    return ByteStream(descriptor, session, isHandshaking: isHandshaking)
+    var next = ByteStream(descriptor, session, isHandshaking: isHandshaking)
+    next.resetsOnCrash = resetsOnCrash
+    return next
   }
 
   var isTLS: Bool { session != nil }
@@ -142,10 +145,21 @@ struct ByteStream: ~Copyable {
   /// Makes closing look like a failure to the peer.
   borrowing func resetOnClose() { _ = cl_set_reset_on_close(descriptor) }
 
+  /// Makes every end but an orderly `close` look like a failure. TLS shows a cut by itself.
+  mutating func resetOnCrash() {
+    guard isOpen, !resetsOnCrash, session == nil else { return }
+    resetsOnCrash = true
+    resetOnClose()
+  }
+
   mutating func close(orderly: Bool = true) {
     guard isOpen else { return }
     isOpen = false
     if orderly, !isHandshaking { session?.shutdown() }
+    if orderly, resetsOnCrash {
+      var off = linger()
+      _ = setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &off, socklen_t(MemoryLayout<linger>.size))
+    }
     Glibc.close(descriptor)
   }
 }

@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Asks Docker's name server whether its answer for a short name has to stand, although the mesh has a service of that name.
+/// Asks Docker's name server whether its answer for a name has to stand, although the mesh has a service of that name.
 ///
 /// It does where it means another container, as nearly every Compose project has a `db`. It also does where it means the container
 /// that asks: a server binds to its name, and a health check calls that name before the service has an endpoint.
@@ -16,13 +16,8 @@ struct EngineNames {
   private let worker: Worker
 
   /// Nil where the mesh's answer holds without asking.
-  init?(
-    about question: DNSQuestion, by asking: WorkloadFacts, in network: PrivateNetwork?, _ worker: Worker,
-    askedOf server: () -> SocketAddress?
-  ) {
-    guard let network, let container = network.container, container.asksEngine(about: question.name, by: asking.service),
-      let server = server(), server.ip?.isLoopback == true,
-      server.port == NameForwarder.port
+  init?(about name: String, in network: PrivateNetwork?, _ worker: Worker, askedOf server: () -> SocketAddress?) {
+    guard let network, !name.contains("."), let server = server(), server.ip?.isLoopback == true, server.port == NameForwarder.port
     else { return nil }
     self.network = network
     self.server = server
@@ -30,9 +25,10 @@ struct EngineNames {
   }
 
   /// - Parameters:
+  ///   - service: the mesh's name for what was asked for.
   ///   - workload: the `WorkloadFacts.key` of the container that asks.
   ///   - then: gets the engine's server where that has to answer.
-  func decide(_ question: DNSQuestion, for workload: String, then: @escaping (SocketAddress?) -> Void) {
+  func decide(_ question: DNSQuestion, meaning service: String, for workload: String, then: @escaping (SocketAddress?) -> Void) {
     // Whatever was asked for: the mesh's IPv6 address must not stand beside another container's IPv4 address.
     let kind: DNSRecord.Kind = network.application.isV6 ? .aaaa : .a
     let query = question.query(for: question.name, kind)
@@ -42,9 +38,9 @@ struct EngineNames {
         IPAddress(bytes: $0.data)
       }
       let neighbours = addresses.filter { network.container?.isOnLink($0) == true }
-      let isOwn = neighbours.contains { one in network.container?.addresses.contains { $0.address == one.bytes } == true }
-      let isOther = !neighbours.isEmpty && !neighbours.contains { isEndpoint($0, of: question.name, seenBy: workload) }
-      then(isOwn || isOther && network.container?.isOfProject == false ? server : nil)
+      let isOwn = neighbours.contains { network.container?.own.contains($0) == true }
+      let isOther = !neighbours.isEmpty && !neighbours.contains { isEndpoint($0, of: service, seenBy: workload) }
+      then(isOwn || isOther ? server : nil)
     }
   }
 

@@ -32,23 +32,24 @@ struct NameResponder {
       if network != nil, let chosen, chosen.port != NameForwarder.port { return then(DNSQuestion.failure(of: request), true) }
       // Port 53 must be no way round the limits on calls out of the mesh. An engine's server lies on the container's host.
       let asked = chosen.flatMap {
-        Self.mayCallAnybody(table, snapshot) || host.servers.contains($0) || network != nil && $0.ip?.inwardKind != nil
+        worker.state.admitsAnyServer(table: table) || host.servers.contains($0) || network != nil && $0.ip?.inwardKind != nil
           ? $0 : nil
       }
       worker.nameForwarder.forward(
         request, isDatagram: isDatagram, to: asked, from: asked == nil ? nil : network, worker, then: then)
     }
     guard let question = DNSQuestion(message) else { return forward(message, then: send) }
-    switch MeshZone(table: table, in: snapshot).answer(to: question.name, question.kind, searchDomains: host.searchDomains) {
+    let name = local?.service(aliased: question.name, in: snapshot, worker.state.workloadAddresses.value) ?? question.name
+    // A container asks for a short name as it is, so a name in the site's domain means the site's server.
+    let searchDomains = network == nil ? host.searchDomains : []
+    switch MeshZone(table: table, in: snapshot).answer(to: name, question.kind, searchDomains: searchDomains) {
     case .records(let records):
       let aliases = records.prefix { $0.kind == .cname }
       var others = Array(records[aliases.endIndex...])
       worker.random.shuffle(&others)
       let reply = question.reply(.noError, aliases + others, isDatagram: isDatagram)
-      guard let local,
-        let engine = EngineNames(about: question, by: snapshot.workloads[local.workload], in: network, worker, askedOf: server)
-      else { return send(reply, true) }
-      engine.decide(question, for: workload) { asked in
+      guard let engine = EngineNames(about: name, in: network, worker, askedOf: server) else { return send(reply, true) }
+      engine.decide(question, meaning: name, for: workload) { asked in
         guard let asked else { return send(reply, true) }
         worker.nameForwarder.forward(message, isDatagram: isDatagram, to: asked, from: network, worker, then: send)
       }
@@ -64,12 +65,6 @@ struct NameResponder {
         send(question.reply(found.code, records, isDatagram: isDatagram, isTruncated: found.isTruncated), true)
       }
     }
-  }
-
-  private static func mayCallAnybody(_ table: Int?, _ snapshot: MeshSnapshot) -> Bool {
-    guard let table, snapshot.outbound.indices.contains(table), case .passthrough = snapshot.outbound[table].fallback
-    else { return false }
-    return snapshot.leaving[AccessPolicies.otherServices] == nil
   }
 }
 

@@ -15,6 +15,9 @@ extension Exchange {
     if isGRPC, snapshot.clusters[cluster].protocol == .auto { reach.speaksHTTP2 = true }
     if reach.key.source == state.outsideSource { state.fence.separate(&reach.key, of: snapshot.clusters[cluster].service) }
     if let key = inboundAdmission?.poolKey(of: reach.key.endpoint) { reach.key.endpoint = key }
+    // With a pool for each client, each would get its first connection past the application's `maxConnections`.
+    let keepsAddress = caller.ownAddress != nil && inboundAdmission?.limits?.pool.maxConnections == nil
+    if keepsAddress, let own = caller.ownAddress, endpoint.isLocal || !caller.port.isInContainer { reach.key.keep(for: own) }
     attempt.preface = []
     if let version = snapshot.clusters[cluster].proxyProtocol, reach.key.security != .mesh {
       attempt.preface = caller.proxyHeader(version)
@@ -22,7 +25,8 @@ extension Exchange {
     }
     if reuse(&reach.key, http2: reach.speaksHTTP2) { return }
     let target = snapshot.clusters[cluster]
-    let address = EndpointAddress(endpoint, in: target, source: peers.sourceLocal, inboundAdmission, state)
+    var address = EndpointAddress(endpoint, in: target, source: peers.sourceLocal, inboundAdmission, state)
+    if keepsAddress { address.showClient(caller, to: inboundAdmission, state) }
     connectAnew(reach.key, address.host, address.port, target, address.security, http2: reach.speaksHTTP2)
   }
 
@@ -97,6 +101,7 @@ extension Exchange {
       source: state.outsideSource, endpoint: UpstreamKey.endpoint(host, port), security: UpstreamKey.Security(security))
     state.fence.separate(&key, of: cluster.service)
     if let network = caller.port.network { key.keep(for: network) }
+    if let own = caller.ownAddress { key.keep(for: own) }
     // The protocol of a gateway's client, which may be another node, says nothing of the server.
     let http2 = isGateway ? cluster.protocol.isHTTP2 || isGRPC : caller.isHTTP2
     if !reuse(&key, http2: http2) { connectAnew(key, name, port, cluster, security, http2: http2) }
@@ -182,16 +187,16 @@ extension Exchange {
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
     let timeout = ConnectTimeout(
       written: written, isMesh: key.security == .mesh, to: attempt.endpoint, among: cluster?.endpoints ?? [])
-    let network = cluster?.discovery == .originalDestination ? caller.port.network : nil
+    let origin = inboundAdmission == nil ? caller.origin(isPassedThrough: cluster?.discovery == .originalDestination) : .node
     do throws(ProxyError.ConnectFailure) {
       if http2 {
         let place = try worker.connector.openHTTP2Upstream(
-          key, to: address, security, policy, load, limits, state, within: timeout, preface: attempt.preface, from: network,
+          key, to: address, security, policy, load, limits, state, within: timeout, preface: attempt.preface, from: origin,
           for: self)
         if let place { return begin(on: place) }
       } else {
         let connection = try worker.connector.openUpstream(
-          key, to: address, security, policy, load, limits, state, preface: attempt.preface, from: network)
+          key, to: address, security, policy, load, limits, state, preface: attempt.preface, from: origin)
         attempt.upstream = connection
         try connection?.open(for: self, within: timeout.total)
       }

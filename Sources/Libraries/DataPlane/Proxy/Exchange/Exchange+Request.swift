@@ -312,12 +312,20 @@ extension Exchange {
       if policy?.avoidPreviousHosts ?? true { request.tried = retries.tried }
       request.prefersRemote = policy?.remoteLocalities ?? false
     }
-    if caller.pinnedEndpoint != nil { request = PickRequest(pinnedBy: caller) }
+    if caller.pinnedEndpoint != nil {
+      caller.releaseEndpoint(of: snapshot.clusters[cluster], in: snapshot)
+      if caller.pinnedEndpoint != nil { request = PickRequest(pinnedBy: caller) }
+    }
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, random: &worker.random) else { return nil }
     if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
     attempt.ticket = ticket
     if routing.facts.hasSession { session.keep(token, at: ticket.key) }
-    return worker.clusterManager.endpoint(of: ticket, in: cluster, of: snapshot)
+    let endpoint = worker.clusterManager.endpoint(of: ticket, in: cluster, of: snapshot)
+    return endpoint?.isForOtherPorts == true ? atCalledPort(endpoint) : endpoint
+  }
+
+  @inline(never) private func atCalledPort(_ endpoint: Endpoint?) -> Endpoint? {
+    endpoint?.at(routeContext.port, isTunnel: false)
   }
 
   private func stickyHash(_ cluster: ClusterIndex) -> UInt64? {

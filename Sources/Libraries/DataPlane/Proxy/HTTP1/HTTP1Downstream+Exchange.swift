@@ -39,6 +39,7 @@ extension HTTP1Downstream: Downstream {
   func respond(_ head: borrowing ResponseHead, closing: Bool) -> Int {
     let before = output.bytes.count
     writer.write(head, closing: closing, into: &output.bytes)
+    if writer.endsWithConnection { stream.resetOnCrash() }
     return output.bytes.count - before
   }
 
@@ -56,6 +57,7 @@ extension HTTP1Downstream: Downstream {
 
   func beginTunnel() {
     phase = .tunnel
+    stream.resetOnCrash()
     decoder = BodyDecoder(.untilClose)
   }
 

@@ -24,7 +24,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   let worker: Worker
   let caller: DownstreamConnectionInfo
-  private(set) var stream: ByteStream
+  var stream: ByteStream
   var phase: Phase
   private var registration: Registration?
   private var parser: RequestParser

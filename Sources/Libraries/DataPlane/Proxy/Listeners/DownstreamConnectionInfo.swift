@@ -33,6 +33,10 @@ final class DownstreamConnectionInfo {
   var callsWorkload = false
   /// The client has called an address that no service has, so each request's authority has to name the service.
   var routesByAuthority = false
+  /// The address that a captured caller's servers are to see; nil where the kernel's choice for the node will do.
+  var ownAddress: IPAddress?
+  /// Of a captured connection from outside the mesh, the `WorkloadFacts.key` of the unit that listens at its port.
+  var portOwner: String?
   /// The connection was captured on its way to a port that may speak HTTP, and has not shown yet that it does.
   var mayBeOpaque = false
   /// HTTP was detected inside an opaque connection.
@@ -156,6 +160,14 @@ extension DownstreamConnectionInfo {
   func ownTarget(in state: ServingState) -> InboundTarget? {
     if port.isMeshInbound { return isInner ? peer?.target(in: state) : nil }
     return port.isCapturedInbound ? state.capturedTarget(of: self) : state.ownTarget(of: port)
+  }
+
+  /// A container that is being replaced has passed its callers on to its service.
+  func releaseEndpoint(of cluster: Cluster, in snapshot: MeshSnapshot) {
+    guard callsWorkload, let service = cluster.service, snapshot.services[service].isInReplacement,
+      !cluster.endpoints.contains(where: { $0.key == pinnedEndpoint && $0.health == .healthy })
+    else { return }
+    pinnedEndpoint = nil
   }
 
   /// A caller that named one endpoint gets no other, unless its route leads to a cluster without that endpoint.

@@ -177,7 +177,7 @@ struct TLSMaterial: Sendable {
     let byName = ByteTable(servers)
     return try? .server(
       identity: nil, trust: first.value.trust, protocols: MeshProtocol.accepted, options: options,
-      selectByName: { byName[$0] })
+      selectByName: { name in byName[name] ?? OtherPorts.split(serverName: name).flatMap { byName[$0.name] } })
   }
 
   private static func origination(

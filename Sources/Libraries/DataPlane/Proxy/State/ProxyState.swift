@@ -14,6 +14,8 @@ public struct ProxyState: Sendable {
   public var challenges: [GatewayChallenge]
   /// `namespace/name` of the workloads in the host's network that can be called from their clients' addresses.
   public var transparentWorkloads: Set<String>
+  /// By the same names, for the workloads in the host's network whose undeclared ports are captured.
+  public var socketOwners: [String: SocketOwnership] = [:]
   public var confinement: HostConfinement
   /// nil: every user of the host may call through the ports of every workload.
   public var portUsers: PortUsers?

@@ -36,6 +36,9 @@ extension ServingState {
     guard endpoint.isLocal, let local = endpoint.workload.flatMap({ localWorkload(of: $0) }) else {
       // The workload came after the call had begun. Services keep the numbers of the call's own state.
       var target = SocketAddress(endpoint: endpoint.address, port: endpoint.port).flatMap { latest().inboundTargets.at($0) }
+      if target == nil, let network = IPAddress(endpoint.address), PrivateNetworks.at(network) != nil {
+        target = latest().inboundTargets.otherPort(endpoint.port, inNetwork: network)
+      }
       target?.isNew = true
       target?.service = service
       return target
@@ -125,7 +128,14 @@ extension ServingState {
 
   func capturedTarget(of caller: DownstreamConnectionInfo) -> InboundTarget? {
     guard let port = caller.localAddress.port, let listening = caller.port.address.ip else { return nil }
-    if caller.port.isInContainer { return inboundTargets.at(.ip(listening, port: port)) }
+    if caller.port.isInContainer {
+      return inboundTargets.at(.ip(listening, port: port)) ?? inboundTargets.otherPort(port, inNetwork: listening)
+    }
+    if let owner = caller.portOwner {
+      return localWorkload(key: owner).flatMap { index in
+        inboundTargets.otherPort(port, ofLocal: index).map { _ in inboundTargets.port(port, ofLocal: index, at: "") }
+      }
+    }
     return inboundTargets.at(caller.localAddress) ?? inboundTargets.byPort[port]
   }
 }

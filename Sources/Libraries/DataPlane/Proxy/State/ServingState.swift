@@ -66,6 +66,7 @@ final class ServingState: Sendable {
   let inboundTargets: InboundTargets
   let workloadAddresses: Lazy<WorkloadAddresses>
   let clientAddresses: ClientAddresses
+  let otherPorts: OtherPortListeners
   let portUsers: PortUsers?
   let endings: ConnectionEndings
   let filterMemoryShares: [String: Int]
@@ -139,6 +140,7 @@ final class ServingState: Sendable {
     inboundTargets = targets
     workloadAddresses = Lazy { [snapshot = state.snapshot] in WorkloadAddresses.onThisHost(snapshot) }
     clientAddresses = ClientAddresses(state.snapshot, transparent: state.transparentWorkloads)
+    otherPorts = OtherPortListeners(state.snapshot, owners: state.socketOwners)
     outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) ? 0 : 1) } ?? -2
     fence = LocalEndpointFence(state.snapshot, state.confinement)
     tls = TLSMaterial(
@@ -166,7 +168,14 @@ final class ServingState: Sendable {
   /// The cluster with all endpoints of a service that a local workload may call.
   func ownCluster(of host: [UInt8], port: UInt16, seenBy local: Int) -> ClusterIndex? {
     let table = snapshot.localWorkloads[local].outbound
-    return snapshot.tcp.indices.contains(table) ? snapshot.tcp[table].port(port)?.ownCluster(of: host) : nil
+    return snapshot.tcp.indices.contains(table) ? snapshot.tcp[table].ownCluster(for: TCPRequest(host: host, port: port)) : nil
+  }
+
+  /// Whether nothing limits the calls out of the mesh of the workloads with this table.
+  func admitsAnyServer(table: Int?) -> Bool {
+    guard let table, snapshot.outbound.indices.contains(table), case .passthrough = snapshot.outbound[table].fallback
+    else { return false }
+    return snapshot.leaving[AccessPolicies.otherServices] == nil
   }
 
   /// The host to connect to for one that a local workload has asked for, and that is no service with this port.

@@ -77,6 +77,15 @@ struct ConnectRequest {
           closes: true))
       return nil
     }
+    // Only a caller that has asked for the node's own proxy may have it connect elsewhere.
+    guard exchange.caller.destination == nil, exchange.peers.inbound == nil else {
+      exchange.reply(
+        ProxyReply(
+          LocalReply(
+            status: 501, body: "a CONNECT reaches this service only as the first request of a connection of HTTP/1.1",
+            flags: .downstreamProtocolError, details: "connect_after_request"), closes: true))
+      return nil
+    }
     if let address { request = TCPRequest(to: address, port: port) }
     if let target = address.flatMap({ exchange.worker.forwardTarget(at: $0, port: port) }) {
       request = TCPRequest(host: target.host, port: target.port)

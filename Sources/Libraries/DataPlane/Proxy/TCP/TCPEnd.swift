@@ -33,6 +33,8 @@ protocol TCPEnd: AnyObject {
   func close(abortively: Bool)
   /// Lets the kernel end the connection when the other host has gone.
   func startKeepAlive()
+  /// Makes the other side see an error if this process dies, as the end of the connection may mean that all was sent.
+  func resetOnCrash()
   /// The socket, where bytes may move inside the kernel; nil where they have to be looked at.
   var plainDescriptor: Int32? { get }
   /// The other side's address, for logs.
@@ -45,6 +47,7 @@ extension TCPEnd {
   var greeting: [UInt8] { [] }
   func greetingIsOut() {}
   func startKeepAlive() {}
+  func resetOnCrash() {}
 }
 
 /// Told that an end may be read or written again. Spurious calls are allowed.
@@ -191,6 +194,8 @@ final class SocketEnd: TCPEnd, EventHandler {
   func flush() {}
 
   func startKeepAlive() { if phase == .open { DefaultKeepAlive.start(onIdle: stream.descriptor) } }
+
+  func resetOnCrash() { stream.resetOnCrash() }
 
   func endWriting() -> Bool { stream.endWriting() }
 

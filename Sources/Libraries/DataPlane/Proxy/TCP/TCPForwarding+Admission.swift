@@ -36,6 +36,13 @@ extension TCPForwarding: ConnectionSubject {
     original.host.isEmpty ? connectFailed(.dns) : connect(target)
   }
 
+  /// No service has its destination, and no policy or filter would look at it.
+  var isNoneOfTheMesh: Bool {
+    guard case .passthrough = plan, !isListening, let local = routeInput.sourceLocal else { return false }
+    let isFiltered = state.filters.map { $0.isPatched[local].asClient || !$0.byWorkload[local].isEmpty } ?? false
+    return !isFiltered && state.admitsAnyServer(table: snapshot.localWorkloads[local].outbound)
+  }
+
   private func originalDestination(in cluster: Cluster) -> OriginalDestination {
     var original = OriginalDestination(of: routeInput.request, in: cluster, isAtGateway: routeInput.way != .mesh)
     if cluster.service == nil { original.host = state.outsideHost(original.host, seenBy: routeInput.sourceLocal) }
@@ -96,11 +103,13 @@ extension TCPForwarding: ConnectionSubject {
     if enter(application.target, by: AddressedCall(application, endpoint?.key, outside, to: address)) { callApplication() }
   }
 
-  /// Connects once an asynchronous check has passed.
-  private func connectToApplication() {
+  /// Connects once the workload has admitted the connection.
+  func connectToApplication() {
     guard let inboundAdmission else { return }
     if let cluster, let endpoint, endpoint.isLocal {
-      connect(EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, inboundAdmission, state))
+      var place = EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, inboundAdmission, state)
+      place.showClient(caller, to: inboundAdmission, state)
+      connect(place)
     } else if cluster == nil {
       connect(EndpointAddress(inboundAdmission, for: caller, in: state))
     } else {

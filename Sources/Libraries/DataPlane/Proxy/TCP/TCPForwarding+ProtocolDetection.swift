@@ -220,6 +220,8 @@ extension TCPForwarding {
     inner.pinnedEndpoint = caller.pinnedEndpoint
     inner.callsWorkload = caller.callsWorkload
     inner.routesByAuthority = caller.routesByAuthority
+    inner.ownAddress = caller.ownAddress
+    inner.portOwner = caller.portOwner
     inner.sourceKey = routeInput.source.map { Array(snapshot.workloads[$0].key.utf8) }
     return inner
   }

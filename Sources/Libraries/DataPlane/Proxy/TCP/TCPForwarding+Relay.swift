@@ -13,6 +13,8 @@ extension TCPForwarding {
       durationTimer = worker.loop.schedule(after: limit, self)
     }
     client.accept()
+    client.resetOnCrash()
+    end.resetOnCrash()
     let filters = worker.state.filters == nil ? nil : ConnectionFilters(self, to: end)
     let relay = TCPRelay(client: filters?.client ?? client, server: filters?.server ?? end, worker: worker, observer: self)
     self.relay = relay

@@ -156,7 +156,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     case .inbound: return beginAttempt()
     case .decided(let decided): plan = decided
     case .mesh where caller.callsWorkload:
-      plan = table?.port(routeInput.request.port)?.ownCluster(of: routeInput.request.host).map { .forward($0, nil) }
+      plan = table?.ownCluster(for: routeInput.request).map { .forward($0, nil) }
     case .mesh:
       guard let local = routeInput.sourceLocal, let table, snapshot.localWorkloads.indices.contains(local) else {
         return refuse(.noRoute)
@@ -213,12 +213,14 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard let cluster, let clusterIndex, let clusterState else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }
     if routeInput.isAutoPassthrough, attempts == 1 { tried = AutoPassthrough.unreachableEndpoints(of: cluster) }
+    caller.releaseEndpoint(of: cluster, in: snapshot)
     let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
     guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, random: &worker.random),
       caller.accepts(chosen, of: cluster), !tried.contains(chosen.key),
-      let found = worker.clusterManager.endpoint(of: chosen, in: clusterIndex, of: snapshot)
+      var found = worker.clusterManager.endpoint(of: chosen, in: clusterIndex, of: snapshot)
     else { return waitForEndpoint() ? () : refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
     guard count(clusterState, cluster) else { return refuse(.overflow) }
+    if found.isForOtherPorts { found = found.at(routeInput.request.port, isTunnel: true) }
     endpoint = found
     ticket = chosen
     clusterState.balancer.started(chosen)
@@ -228,17 +230,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       guard let mesh = found.mesh else { return connectFailed(.unreachable) }
       return connect(EndpointAddress(mesh.address, mesh.port))
     }
-    if found.isLocal {
-      guard let target = state.target(of: found, for: cluster.service, latest: worker.state) else {
-        return connectFailed(.refused)
-      }
-      guard enter(target) else { return }
-    }
-    if found.isLocal {
-      connect(EndpointAddress(found, in: cluster, source: routeInput.sourceLocal, inboundAdmission, state))
-    } else {
-      connectOutside()
-    }
+    guard found.isLocal else { return connectOutside() }
+    guard let target = state.target(of: found, for: cluster.service, latest: worker.state) else { return connectFailed(.refused) }
+    if enter(target) { connectToApplication() }
   }
 
   /// Takes one of the cluster's connections; counted once for all tries.
@@ -285,6 +279,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       return pass(into: application, by: target, to: address)
     }
     if state.fence.refuses(address, of: cluster?.service, endpoint) { return connectFailed(LocalEndpointFence.refusal) }
+    if isNoneOfTheMesh, (client as? HeldEnd)?.letPass() == true { return finish() }
     callEnd(target, to: address)
   }
 

@@ -4,7 +4,7 @@ import SnapshotModel
 /// The source addresses from which this node calls its applications, where they are not the kernel's choice.
 struct ClientAddresses: Sendable {
   /// By index into the snapshot's `localWorkloads`: the address of an application that can be called from a client's.
-  private var transparent: [IPAddress?] = []
+  private var transparent: [(address: IPAddress, network: PrivateNetwork?)?] = []
   /// For applications on loopback that must not take every caller for a local one.
   private var fixed: [SocketAddress: IPAddress] = [:]
 
@@ -18,7 +18,7 @@ struct ClientAddresses: Sendable {
       let listening = network?.application ?? registered
       let choice = ClientAddress(labels: facts.labels)
       let isCaptured = network != nil || captured.contains("\(facts.namespace)/\(facts.name)")
-      if choice != .local, isCaptured, !listening.isLoopback { transparent[index] = listening }
+      if choice != .local, isCaptured, !listening.isLoopback { transparent[index] = (listening, network) }
       guard choice == .caller else { continue }
       let own = facts.nodeAddresses.compactMap { IPAddress($0) }
       // A Sidecar's `defaultEndpoint` may lead to loopback, too.
@@ -33,13 +33,17 @@ struct ClientAddresses: Sendable {
     }
   }
 
-  /// The address of a caller on another node, or outside a container, where the application at `target` can be called from it.
+  /// The address of a caller that the application at `target` is to see, where it can be called from that.
   func client(of caller: DownstreamConnectionInfo, at target: InboundTarget) -> IPAddress? {
-    guard caller.port.isMeshInbound || caller.port.isCapturedInbound, !target.isNew,
-      let listening = transparent[target.localWorkload],
-      let client = caller.address.ip?.unmapped, client.isV6 == listening.isV6, !client.isLoopback
+    let isFromOutside = caller.port.isMeshInbound || caller.port.isCapturedInbound
+    guard isFromOutside || caller.ownAddress != nil, !target.isNew, let server = transparent[target.localWorkload],
+      let client = isFromOutside ? caller.address.ip?.unmapped : caller.ownAddress, !client.isLoopback
     else { return nil }
-    return client
+    guard let container = server.network?.container else {
+      return client.isV6 == server.address.isV6 && (isFromOutside || client != server.address) ? client : nil
+    }
+    guard !isFromOutside, let own = caller.port.network.flatMap(PrivateNetworks.at)?.container else { return client }
+    return own == container ? nil : own.address(seenBy: container, preferring: client)
   }
 
   func source(for application: SocketAddress) -> IPAddress? { fixed.isEmpty ? nil : fixed[application] }

@@ -76,6 +76,15 @@ struct EndpointAddress {
   }
 }
 
+extension EndpointAddress {
+  /// Lets a workload of this node see a captured caller by that caller's address.
+  mutating func showClient(_ caller: DownstreamConnectionInfo, to admission: InboundAdmission?, _ state: ServingState) {
+    guard security.isPlain, let target = admission?.target, let client = state.clientAddresses.client(of: caller, at: target)
+    else { return }
+    security = .transparent(client: client)
+  }
+}
+
 /// By what connections to an endpoint are kept: all that a request needs to know that finds one.
 struct EndpointReach {
   var key: UpstreamKey
@@ -91,7 +100,7 @@ struct EndpointReach {
       // An application that ends TLS itself is reached by its node all the same.
       let isCarried = tls().originates
       let security = isCarried ? UpstreamKey.Security(UpstreamSecurity(tls(), host: host(), source: source, state)) : .mesh
-      key = UpstreamKey(source: number ?? -1, endpoint: endpoint.key, security: security)
+      key = UpstreamKey(source: number ?? -1, endpoint: endpoint.place.poolKey, security: security)
       speaksHTTP2 = !isCarried || `protocol`.isHTTP2 || http2 == .always
     } else if !endpoint.isLocal, endpoint.place.gateway != nil, tls().isIstioMutual {
       let number = source.flatMap { state.sourceNumbers.indices.contains($0) ? state.sourceNumbers[$0] : nil }

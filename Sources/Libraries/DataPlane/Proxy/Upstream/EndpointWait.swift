@@ -8,7 +8,7 @@ struct EndpointWait {
 
   /// Takes a place, which the caller gives back with `endPending`. Nil where the call has to fail now.
   init?(for cluster: Cluster, _ load: CircuitBreakers, in snapshot: MeshSnapshot, waited: Duration) {
-    guard let limit = cluster.service.flatMap({ snapshot.services[$0].endpointWait }), waited < limit else { return nil }
+    guard let limit = cluster.service.flatMap({ snapshot.services[$0].waitLimit }), waited < limit else { return nil }
     let waiters = cluster.connectionPool.maxPendingRequests ?? ProxyLimits.endpointWaitersMax
     guard load.beginPending(ConnectionPoolPolicy(maxPendingRequests: waiters)) else { return nil }
     pause = min(ProxyLimits.endpointWaitInterval, limit - waited)

@@ -21,10 +21,10 @@ extension UpstreamConnector {
         throw ProxyError.ConnectFailure(errno: error.code)
       }
     }
-    let isChosenByCaller = forwarding.cluster?.discovery == .originalDestination && forwarding.inboundAdmission == nil
+    let isPassedThrough = forwarding.cluster?.discovery == .originalDestination
     let stream = try upstreamStream(
       to: address, target.security, state, for: .opaque, keepAlive: forwarding.cluster?.connectionPool.keepAlive,
-      from: isChosenByCaller ? forwarding.caller.port.network : nil)
+      from: forwarding.inboundAdmission == nil ? forwarding.caller.origin(isPassedThrough: isPassedThrough) : .node)
     let end = SocketEnd(connecting: stream, address: address, loop: worker.loop, for: forwarding)
     end.preface = forwarding.proxyHeader
     do throws(SystemError) {
@@ -47,16 +47,19 @@ extension UpstreamConnector {
     let tunnel = UpstreamTunnel(head, to: address, for: forwarding)
     let written = forwarding.cluster?.connectionPool.connectTimeout ?? state.snapshot.settings.connectTimeout
     let limit = ConnectTimeout(written: written, isMesh: true, to: endpoint, among: forwarding.cluster?.endpoints ?? [])
-    try begin(tunnel, target.key, to: address, target.security, within: limit, state)
+    let origin = forwarding.caller.origin(isPassedThrough: false)
+    var key = target.key
+    if let source = origin.source { key.keep(for: source) }
+    try begin(tunnel, key, to: address, target.security, within: limit, from: origin, state)
     return tunnel
   }
 
   private func begin(
     _ tunnel: UpstreamTunnel, _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity,
-    within limit: ConnectTimeout, _ state: ServingState
+    within limit: ConnectTimeout, from origin: CallOrigin = .node, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) {
     if let place = http2Upstream(key, for: tunnel) { return tunnel.begin(on: place) }
-    let made = try openHTTP2Upstream(key, to: address, security, nil, nil, nil, state, within: limit, for: tunnel)
+    let made = try openHTTP2Upstream(key, to: address, security, nil, nil, nil, state, within: limit, from: origin, for: tunnel)
     guard let made else { throw .unreachable }
     tunnel.begin(on: made)
   }

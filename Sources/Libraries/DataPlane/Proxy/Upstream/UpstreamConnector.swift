@@ -12,7 +12,7 @@ struct UpstreamConnector {
   func openUpstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
     _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, preface: [UInt8] = [],
-    from network: IPAddress? = nil
+    from origin: CallOrigin = .node
   ) throws(ProxyError.ConnectFailure) -> HTTP1Upstream? {
     if !mayConnect(key, policy, load, limits) {
       // One that lies idle, but may not carry this request, makes room.
@@ -26,7 +26,7 @@ struct UpstreamConnector {
     worker.upstreams.opened(key)
     do throws(ProxyError.ConnectFailure) {
       let stream = try upstreamStream(
-        to: address, security, state, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: network)
+        to: address, security, state, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: origin)
       let connection = HTTP1Upstream(stream, to: address, key: key, terms: terms, worker: worker)
       connection.preface = preface
       return connection
@@ -71,7 +71,7 @@ struct UpstreamConnector {
   func openHTTP2Upstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
     _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: ConnectTimeout,
-    preface: [UInt8] = [], from network: IPAddress? = nil,
+    preface: [UInt8] = [], from origin: CallOrigin = .node,
     for observer: any UpstreamObserver
   ) throws(ProxyError.ConnectFailure) -> HTTP2Upstream? {
     func open(within timeout: ConnectTimeout) throws(ProxyError.ConnectFailure) -> HTTP2UpstreamConnection? {
@@ -84,7 +84,7 @@ struct UpstreamConnector {
       worker.upstreams.opened(key)
       do throws(ProxyError.ConnectFailure) {
         let stream = try upstreamStream(
-          to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: network)
+          to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: origin)
         let connection = HTTP2UpstreamConnection(
           stream, to: address, by: security.siteRoute, key: key, terms: terms, worker: worker)
         connection.preface = preface

@@ -83,39 +83,38 @@ extension UpstreamTLS {
 
 extension UpstreamConnector {
   private func connect(
-    to address: SocketAddress, from network: IPAddress?, _ security: UpstreamSecurity, _ state: ServingState
+    to address: SocketAddress, from origin: CallOrigin, _ security: UpstreamSecurity, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) -> Socket {
     if let route = security.siteRoute {
       // The connection outlives the request, whose state may be an earlier one.
       guard let foreign = worker.state.foreign else { throw .unreachable }
       return try foreign.connect(to: route)
     }
-    let inside = network.flatMap(PrivateNetworks.at)
+    let inside = origin.network.flatMap(PrivateNetworks.at)
     // A container that has just left the mesh must not get the host's reach either.
-    if network != nil, inside == nil { throw .unreachable }
+    if origin.network != nil, inside == nil { throw .unreachable }
     do throws(SystemError) {
-      if let inside, inside.container != nil { return try inside.connect(outTo: address) }
+      if let inside, inside.container != nil { return try inside.connect(outTo: address, from: origin.source(for: address)) }
       // A Sidecar's `defaultEndpoint` may lead to loopback or a Unix socket, which no other host's address can call.
       if case .transparent(let client) = security, address.ip?.isLoopback == false || address.isInPrivateNetwork {
         return try TransparentProxy.connect(to: address, as: client)
       }
       if case .unix(let path) = address { return try HostRoots.inForce.connect(toSocket: path) }
-      return try Socket.connect(to: address, from: state.clientAddresses.source(for: address))
+      let source = origin.network == nil ? origin.source(for: address) : nil
+      return try Socket.connect(to: address, from: source ?? state.clientAddresses.source(for: address))
     } catch {
       throw error.code == EXDEV ? .notGranted("socketRoots") : ProxyError.ConnectFailure(errno: error.code)
     }
   }
 
   /// Begins to connect, with the security asked for.
-  ///
-  /// - Parameter network: of a caller that has chosen the address itself; see `ListeningPort.network`.
   func upstreamStream(
     to address: SocketAddress, _ security: UpstreamSecurity, _ state: ServingState, for content: TLSContent = .http1,
-    keepAlive: TCPKeepAlive? = nil, from network: IPAddress? = nil
+    keepAlive: TCPKeepAlive? = nil, from origin: CallOrigin = .node
   ) throws(ProxyError.ConnectFailure) -> ByteStream {
     let opened =
       if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else {
-        try connect(to: address, from: network, security, state)
+        try connect(to: address, from: origin, security, state)
       }
     guard let socket = try? worker.shedder.budgeted(opened) else { throw .outOfFiles }
     if case .unix = address, state.options.refusesOwnSockets, NodeSockets.areReached(by: socket, at: address) {

@@ -61,6 +61,7 @@ final class Worker: TurnHandler {
   var tokens = TokenVerifier()
   var sharedLogins: SharedLoginState?
   var unreachedNodes: UnreachedNodes?
+  var portOwners: RemotePortOwners?
   private(set) var logins: WorkerLogins?
   var loginCaches: WorkerLogins {
     let caches: WorkerLogins = logins ?? WorkerLogins(sharedLogins ?? SharedLoginState())
@@ -221,11 +222,7 @@ final class Worker: TurnHandler {
   /// Whether a call that came by `port` and is passed through to this address would wait at a virtual address, or come back for ever.
   /// A gateway of this node has routes of its own: workloads call it like any other server.
   func reachesNoServer(at address: SocketAddress, from port: ListeningPort) -> Bool {
-    if case .captured = port.listener.kind, let bytes = address.ip?.bytes,
-      AddressBlock.virtual.contains(where: { $0.contains(bytes) })
-    {
-      return true
-    }
+    if port.isCapturedOutbound, address.ip?.isVirtual == true { return true }
     if port.isInContainer, let ip = address.ip?.unmapped, ip.isLoopback || ip.isUnspecified,
       PrivateNetwork.Port.all.contains(address.port ?? 0)
     {

@@ -42,7 +42,8 @@ struct OutboundExplainer {
 
   private func route(_ target: inout ExplainTarget, capturedAt called: TCPRequest) async -> Explanation {
     let host = String(decoding: called.host, as: UTF8.self)
-    let addresses = await lookup.addresses(of: host, inZone: zone)
+    let workloads = WorkloadAddresses.onThisHost(snapshot)
+    let addresses = await lookup.addresses(of: sender.service(aliased: host, in: snapshot, workloads) ?? host, inZone: zone)
     guard let address = addresses?.first, !address.isLoopback else {
       var explanation = explain(target, to: called)
       if let address = addresses?.first {
@@ -61,9 +62,13 @@ struct OutboundExplainer {
       return explanation
     }
     let names = NameTable(table, in: snapshot)
-    let workloads = WorkloadAddresses.onThisHost(snapshot)
+    var owner = PortOwner.nobody
+    if let other = workloads.nodeToAsk(about: address.description, port: called.port) {
+      owner = await node.snapshots.portOwners.owner(at: .ip(address, port: called.port), of: other)
+    }
     let all = (addresses ?? []).map {
-      CapturedDestination($0.bytes, text: $0.description, port: called.port, in: names, workloads)
+      CapturedDestination(
+        $0.bytes, text: $0.description, port: called.port, owner: $0 == address ? owner.workload : nil, in: names, workloads)
     }
     var destination = all[0]
     destination.request.serverName = called.serverName
@@ -79,11 +84,9 @@ struct OutboundExplainer {
     if called.address.isEmpty {
       explanation.add(address: "\(host) resolves to \((addresses ?? []).map(\.description).joined(separator: ", "))")
     }
-    if let container = IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container,
-      container.asksEngine(about: host, by: snapshot.workloads[sender.workload].service)
-    {
-      let meaning = container.isOfProject ? "the caller's own service" : "the caller itself, or a container outside the mesh"
-      explanation.add(address: "Docker answers instead if it knows \(host) as \(meaning); then explain that address")
+    if IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container != nil, called.address.isEmpty, !host.contains(".") {
+      explanation.add(
+        address: "Docker answers instead if it knows \(host) as the caller itself, or as another container; then explain that address")
     }
     target.passedTo = .ip(address, port: called.port)
     return explanation

@@ -19,7 +19,7 @@ struct ServicePorts {
     service = snapshot.services[found]
   }
 
-  func contains(_ port: UInt16) -> Bool { service.ports.contains { $0.number == port } }
+  func contains(_ port: UInt16) -> Bool { service.port(port) != nil }
 
   /// `reviews has port 9080`
   var words: String {

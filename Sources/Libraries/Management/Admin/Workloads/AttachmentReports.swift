@@ -34,7 +34,7 @@ public final class AttachmentReports: Sendable {
 
   func take(_ report: AttachmentReport, at now: Instant) {
     let problems = report.problems.prefix(AttachmentReport.problemsMax).filter {
-      $0.code == .attachedContainer && $0.severity < .notReady
+      [.attachedContainer, .captureBlocked].contains($0.code) && $0.severity < .notReady
     }
     entries.withLock {
       if $0.count < Self.followersMax || $0[report.unit] != nil { $0[report.unit] = Entry(problems: problems, received: now) }

@@ -1,22 +1,32 @@
 import Glibc
 import Networking
 import Primitives
+import SnapshotModel
 
 /// The `ContainerInterfaces` of a registration.
 public struct ContainerRequest: Codable, Sendable, Hashable {
   /// A container has an address or two on each of its networks.
   private static let addressesMax: Int = 64
 
+  /// All replicas of a service may be replaced at once.
+  private static let formerAddressesMax: Int = 1_024
+
   /// Such as `172.18.0.3/16`.
   public var addresses: [String]
   public var hasDefaultRoute: Bool
   public var isOfProject: Bool
+  /// Nil where its rules capture only the declared ports.
+  public var otherPorts: OtherPorts?
+  /// While a container of its service is being replaced, the addresses of those that go.
+  public var formerAddresses: [String]?
 
   public init(addresses: [String], hasDefaultRoute: Bool, isOfProject: Bool) {
     self.addresses = Array(addresses.prefix(Self.addressesMax))
     self.hasDefaultRoute = hasDefaultRoute
     self.isOfProject = isOfProject
   }
+
+  public mutating func use(_ new: [String]) { addresses = Array(new.prefix(Self.addressesMax)) }
 
   func interfaces(toldBy peer: PeerCredentials?) throws -> ContainerInterfaces {
     // These addresses attract the calls of the host's other workloads.
@@ -27,6 +37,8 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
     guard blocks.count == addresses.count, blocks.count <= Self.addressesMax else {
       throw AdminFailure.invalid("a container has at most \(Self.addressesMax) addresses, like 172.18.0.3/16")
     }
-    return ContainerInterfaces(addresses: blocks, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
+    var interfaces = ContainerInterfaces(addresses: blocks, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
+    interfaces.formerAddresses = (formerAddresses ?? []).prefix(Self.formerAddressesMax).compactMap { IPAddress($0) }
+    return interfaces
   }
 }

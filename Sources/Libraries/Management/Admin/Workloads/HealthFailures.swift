@@ -21,7 +21,9 @@ struct HealthFailures {
 
   /// For `status`: the workloads that have not been healthy yet.
   func notes() async -> [String] {
-    await explained().filter(\.isFirst).map { "workload \($0.key) is starting: \($0.text)" }
+    // The image of a project's worker exposes its server's port. If somebody calls that, `top` says so.
+    let ofProjects = await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key))
+    return await explained().filter { $0.isFirst && !ofProjects.contains($0.key) }.map { "workload \($0.key) is starting: \($0.text)" }
   }
 
   /// Asks the nodes of the workloads that are not healthy. One that does not answer soon adds no reason.

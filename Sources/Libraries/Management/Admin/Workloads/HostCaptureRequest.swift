@@ -13,6 +13,8 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
   public var excludeOutbound: [String]?
   public var excludeInbound: [String]?
   public var failClosed: Bool?
+  /// Every port at which the control group listens is captured, not only the declared ones.
+  public var allPorts: Bool?
 
   public init(_ selector: ProcessSelector) {
     switch selector {
@@ -44,7 +46,8 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
       }
       try Self.authorize(ports, for: requester.user)
       return HostCaptureSettings(
-        selector: selector, inboundPorts: ports, exclusions: exclusions, failsClosed: failClosed ?? false)
+        selector: selector, inboundPorts: ports, exclusions: exclusions, failsClosed: failClosed ?? false,
+        guardsOtherPorts: allPorts == true && LocalUsers.ownsNode(requester.user))
     } catch { throw AdminFailure.invalid("\(error)") }
   }
 

@@ -12,7 +12,7 @@ struct ServiceDirectory {
   func services() async -> [ServiceInfo] {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return [] }
     let addresses = node.cluster.view.control.addresses
-    return snapshot.servicesInOrder.map { index in
+    return snapshot.servicesInOrder.filter { !snapshot.services[$0].isUnlisted }.map { index in
       let service = snapshot.services[index]
       return ServiceInfo(
         name: service.name, namespace: service.namespace, host: service.host,
@@ -36,8 +36,9 @@ struct ServiceDirectory {
     let list = view.registry.workloads(live: view.callableNodes).filter { !$0.row.isGateway }
       .map { placed in
         let record = WorkloadRecord(placed, meshAddress: "", outboundPort: nil)
+        let isListed = !record.ports.isEmpty || OtherPorts(labels: record.labels) == .named
         return WorkloadInfo(
-          name: record.name, namespace: record.namespace, node: record.node.string, service: record.service,
+          name: record.name, namespace: record.namespace, node: record.node.string, service: isListed ? record.service : nil,
           serviceAccount: record.serviceAccount, ports: record.ports.map(\.port), health: record.health.rawValue)
       }
     return list.sorted { ($0.namespace, $0.name, $0.node) < ($1.namespace, $1.name, $1.node) }
@@ -47,7 +48,9 @@ struct ServiceDirectory {
   private func endpoints(of service: Int, _ snapshot: MeshSnapshot) -> [EndpointInfo] {
     var seen: Set<String> = []
     var list: [EndpointInfo] = []
+    let declared = snapshot.services[service].ports.map(\.number) + snapshot.services[service].udpPorts.map(\.number)
     for cluster in snapshot.clusters where cluster.service == service && cluster.subset == nil {
+      guard declared.isEmpty ? cluster.port == OtherPorts.number : declared.contains(cluster.port) else { continue }
       for endpoint in cluster.endpoints {
         let facts = endpoint.workload.map { snapshot.workloads[$0] }
         // Applications on loopback addresses of several hosts have the same one.
@@ -56,7 +59,7 @@ struct ServiceDirectory {
         list.append(
           EndpointInfo(
             workload: facts?.name ?? "-", version: facts?.version ?? "-", node: facts?.shownNode ?? "-",
-            address: AddressForm.hostPort(endpoint.address, endpoint.port), health: endpoint.health.rawValue,
+            address: declared.isEmpty ? endpoint.address : AddressForm.hostPort(endpoint.address, endpoint.port), health: endpoint.health.rawValue,
             locality: endpoint.locality.description))
       }
     }

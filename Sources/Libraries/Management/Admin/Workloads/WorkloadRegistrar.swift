@@ -1,3 +1,4 @@
+import Capture
 import Cluster
 import Consensus
 import EnvoyAPI
@@ -41,6 +42,7 @@ struct WorkloadRegistrar {
       throw AdminFailure.invalid("a workload has a network of its own or hostCapture, not both")
     }
     asked.hostCapture = try body.hostCapture?.settings(for: asked, from: exchange.peer, nodePorts: node.settings.ports)
+    if asked.hostCapture?.guardedGroup != nil { asked.otherPortKind = .addressed }
     let isCaptured = body.network != nil || body.hostCapture != nil
     let network = try asked.join(body.network, container: body.container?.interfaces(toldBy: exchange.peer))
     let registration = asked
@@ -125,10 +127,11 @@ struct WorkloadRegistrar {
   }
 
   func update(_ request: WorkloadRequest, from peer: PeerCredentials?) async throws -> [String: String] {
-    guard request.container != nil else {
+    guard let container = request.container else {
       throw AdminFailure.invalid("only a container's registration can change")
     }
-    try await node.workloads.update(WorkloadRegistration(request, nodeAddress: node.settings.address, from: peer))
+    let registration = try WorkloadRegistration(request, nodeAddress: node.settings.address, from: peer)
+    try await node.workloads.update(registration, interfaces: container.interfaces(toldBy: peer))
     return ["message": "updated"]
   }
 

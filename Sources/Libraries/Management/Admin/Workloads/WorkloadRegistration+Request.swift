@@ -89,6 +89,11 @@ extension WorkloadRegistration {
     isWithdrawn = request.isWithdrawn == true
     notReady = request.notReady.map { String($0.prefix(200).filter { !$0.isNewline }) }
     healthCheck.triesAllPorts = request.container?.isOfProject == true
+    otherPortKind = request.container?.otherPorts
+    isInReplacement = request.container?.formerAddresses != nil
+    if let key = Self.keysOfNode.first(where: { request.labels[$0] != nil }) {
+      throw AdminFailure.invalid("only the node writes the label \(key)")
+    }
     if let text = request.metrics {
       guard let place = MetricsPath(text, port: request.port) else {
         throw AdminFailure.invalid("metrics are at PORT or PORT/PATH, like 9090/metrics, not at '\(text)'")
@@ -185,7 +190,7 @@ extension HealthCheck {
         )
       }
       self.init(.command(command))
-    } else if isListening {
+    } else if isListening || ways == 0 && (request.hostCapture != nil || request.network != nil) {
       self.init(.listening)
     } else {
       self.init(request.healthGRPC.map { .grpc(service: $0) } ?? request.healthPath.map { .http(path: $0) } ?? .tcp)

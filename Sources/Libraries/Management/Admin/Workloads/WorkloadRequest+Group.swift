@@ -50,11 +50,9 @@ extension WorkloadRequest {
       guard asked == port else { throw refuse("asks port \(asked), and the workload listens on \(port)") }
     }
     switch check {
-    case .http(let path, let port, let host, let isHTTPS, let headers):
+    case .http(let path, let port, let host, _, let headers):
       try own(port)
-      guard !isHTTPS, headers.isEmpty, host.isEmpty || host == address else {
-        throw refuse("uses HTTPS, header fields or another host")
-      }
+      guard headers.isEmpty, host.isEmpty || host == address else { throw refuse("uses header fields or another host") }
       healthPath = path
     case .tcp(let host, let port):
       try own(port)

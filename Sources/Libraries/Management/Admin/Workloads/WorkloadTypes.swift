@@ -50,7 +50,7 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var labels: [String: String]
   public var weight: UInt32
   /// HTTP path of the health check, the service to ask for by gRPC (empty: the server as a whole), or a command with its
-  /// arguments; TCP connect when all are nil.
+  /// arguments. When all are nil, the node looks for a captured workload's listening socket, and connects to any other.
   public var healthPath: String?
   public var healthGRPC: String?
   public var healthCommand: [String]?

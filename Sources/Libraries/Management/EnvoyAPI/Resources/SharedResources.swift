@@ -118,7 +118,7 @@ final class SharedResources {
   func destinations(ofTable table: Int) -> [String: ClusterIndex] {
     if let known = destinations[table] { return known }
     var found: [String: ClusterIndex] = [:]
-    for host in snapshot.outbound[table].ports.flatMap(\.virtualHosts) {
+    for host in snapshot.outbound[table].ports.filter({ $0.port != OtherPorts.number }).flatMap(\.virtualHosts) {
       for index in host.compiled.routes.flatMap(\.destinations).compactMap(\.cluster) {
         found[snapshot.clusters.name(index)] = index
       }

@@ -9,6 +9,9 @@ struct CapturedInbound {
   func serve(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
     guard let original = socket.localAddress else { return }
     let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
+    if !port.isInContainer, worker.state.capturedTarget(of: caller) == nil {
+      caller.portOwner = worker.state.otherPorts.owner(at: original).workload
+    }
     guard let target = worker.state.capturedTarget(of: caller) else { return socket.resetOnClose() }
     if worker.state.policies[target.localWorkload]?.demandsMutualTLS(onPort: target.port) == true {
       worker.refusals.count(.mutualTLSRequired, "reset at port \(target.port)", from: caller, in: worker.state)
@@ -30,9 +33,11 @@ extension EndpointAddress {
       security = .transparent(client: client)
     }
     guard caller.port.isCapturedInbound, !caller.port.isInContainer, let client = caller.address.ip,
-      let original = caller.localAddress.ip, IPAddress(host)?.isLoopback == false
+      let original = caller.localAddress.ip, caller.portOwner != nil || IPAddress(host)?.isLoopback == false
     else { return }
     host = original.description
+    // The kernel has said that the workload listens at that address.
+    if caller.portOwner != nil { port = inboundAdmission.target.port }
     key.endpoint = UpstreamKey.endpoint("\(client) \(host)", port)
     security = .transparent(client: client)
   }

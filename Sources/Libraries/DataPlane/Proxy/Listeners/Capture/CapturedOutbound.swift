@@ -11,9 +11,7 @@ struct CapturedOutbound {
   private static let dnsPort: UInt16 = 53
 
   func serve(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
-    guard case .captured(let workload) = port.listener.kind,
-      let names = worker.nameTables.table(ofLocalWorkload: port.localWorkload, in: worker.state)
-    else { return }
+    guard case .captured(let workload) = port.listener.kind, port.localWorkload >= 0 else { return }
     let original = socket.originalDestination(of: peer) ?? port.address
     guard let address = original.ip?.unmapped, let number = original.port else { return }
     if number == Self.dnsPort { return NameConnection(socket, to: .ip(address, port: number), for: workload, worker).open() }
@@ -25,7 +23,14 @@ struct CapturedOutbound {
       let descriptor = socket.release()
       return end.loop.post { end.value.join(Socket(adopting: descriptor)) }
     }
-    let found = identify(address, number, for: caller, in: names)
+    let descriptor = socket.release()
+    identify(caller) { found in
+      let socket = Socket(adopting: descriptor)
+      if let found { serve(socket, from: caller, to: found) }
+    }
+  }
+
+  private func serve(_ socket: consuming Socket, from caller: DownstreamConnectionInfo, to found: CapturedDestination) {
     let request = found.request
     if let declared = found.declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = DownstreamConnectionInfo.Destination(host: request.host, port: request.port)
@@ -41,47 +46,84 @@ struct CapturedOutbound {
 
   /// Calls the server before the client's `connect` returns, unless the client's first bytes decide where the connection goes.
   func hold(_ syn: SYNQueue.SYN, on port: ListeningPort) {
-    guard case .captured(let workload) = port.listener.kind, let address = syn.destination.ip,
-      let number = syn.destination.port,
-      !worker.overload.isNearlyFull, worker.overload.level < .overloaded,
-      let names = worker.nameTables.table(ofLocalWorkload: port.localWorkload, in: worker.state)
+    guard case .captured(let workload) = port.listener.kind, !worker.overload.isNearlyFull, worker.overload.level < .overloaded
     else { return syn.decide(.accept) }
     let caller = DownstreamConnectionInfo(syn.source, connectedTo: syn.destination, isTLS: false, on: port)
-    let found = identify(address, number, for: caller, in: names)
-    let request = found.request
-    let isVirtual = AddressBlock.virtual.contains { $0.contains(address.bytes) }
-    guard !isVirtual || isDown(request, in: names) else { return syn.decide(.accept) }
-    let isRoutedByRequests = found.readsRequests && !(found.declared == .auto && (found.isInDoubt || isVirtual))
-    guard !isRoutedByRequests, caller.callsWorkload || !TCPRouter.needsServerName(request, in: names.routes),
-      let input = routeInput(for: request, of: caller)
-    else { return syn.decide(.accept) }
-    let end = HeldEnd(syn, of: workload, worker: worker)
-    let forwarding = TCPForwarding(end, from: caller, for: input, worker: worker)
-    end.forwarding = forwarding
-    forwarding.open()
+    identify(caller) { found in
+      guard let found, callsServerFirst(caller, found), let input = routeInput(for: found.request, of: caller) else {
+        return syn.decide(.accept)
+      }
+      let end = HeldEnd(syn, of: workload, on: port, worker: worker)
+      let forwarding = TCPForwarding(end, from: caller, for: input, worker: worker)
+      end.forwarding = forwarding
+      forwarding.open()
+    }
+  }
+
+  private func callsServerFirst(_ caller: DownstreamConnectionInfo, _ found: CapturedDestination) -> Bool {
+    guard let routes = names(of: caller)?.routes else { return false }
+    let isVirtual = caller.localAddress.ip?.isVirtual == true
+    // No health check has said whether an undeclared port is open.
+    let isUndeclared = routes.port(for: found.request)?.port == OtherPorts.number
+    guard !isVirtual || isUndeclared || isDown(found.request, in: routes) else { return false }
+    let isInDoubt = found.isInDoubt || isVirtual || isUndeclared
+    let isRoutedByRequests = found.readsRequests && !(found.declared == .auto && isInDoubt)
+    return !isRoutedByRequests && (caller.callsWorkload || !TCPRouter.needsServerName(found.request, in: routes))
   }
 
   /// The service has gone, or none of its endpoints is ready, and its calls do not wait for one.
-  private func isDown(_ request: TCPRequest, in names: NameTable) -> Bool {
+  private func isDown(_ request: TCPRequest, in routes: TCPRouteTable) -> Bool {
     let snapshot = worker.state.snapshot
-    guard let index = names.routes.port(request.port)?.ownCluster(of: request.host) else {
-      return snapshot.names.unclaimedHost(at: request.address) != nil
-    }
+    guard let index = routes.ownCluster(for: request) else { return snapshot.names.unclaimedHost(at: request.address) != nil }
     let endpoints = snapshot.clusters[index].endpoints
     return !endpoints.isEmpty && !endpoints.contains { $0.health == .healthy || $0.health == .unreachable }
-      && snapshot.clusters[index].service.flatMap { snapshot.services[$0].endpointWait } == nil
+      && snapshot.clusters[index].service.flatMap { snapshot.services[$0].waitLimit } == nil
   }
 
-  /// Finds the service that an address stands for, and notes at `caller` how its calls are routed.
-  private func identify(
-    _ address: IPAddress, _ port: UInt16, for caller: DownstreamConnectionInfo, in names: NameTable
-  ) -> CapturedDestination {
+  private func names(of caller: DownstreamConnectionInfo) -> NameTable? {
+    worker.nameTables.table(ofLocalWorkload: caller.port.localWorkload, in: worker.state)
+  }
+
+  /// Finds the service that the caller's destination stands for. It may have to ask the node of the host that has the address.
+  ///
+  /// - Parameter then: is called once, with nil where the caller's workload has gone.
+  private func identify(_ caller: DownstreamConnectionInfo, then: @escaping (CapturedDestination?) -> Void) {
+    guard let ip = caller.localAddress.ip?.unmapped, let port = caller.localAddress.port else { return then(nil) }
+    let found = identify(ip, port, owner: .nobody, for: caller)
+    guard found?.declared == nil, let owners = worker.portOwners,
+      let node = worker.state.workloadAddresses.value.nodeToAsk(about: ip.description, port: port)
+    else { return then(found) }
+    let place = SocketAddress.ip(ip, port: port)
+    let isOwn = worker.state.snapshot.localWorkloads.first.map { worker.state.snapshot.workloads[$0.workload].node } == node
+    if let owner = isOwn ? worker.state.otherPorts.owner(at: place) : owners.known(at: place, of: node, now: worker.loop.now) {
+      return then(identify(ip, port, owner: owner, for: caller))
+    }
+    let bound = LoopBound({ (owner: PortOwner) in then(identify(ip, port, owner: owner, for: caller)) }, on: worker.loop)
+    Task {
+      let owner = await owners.owner(at: place, of: node)
+      bound.loop.post { bound.value(owner) }
+    }
+  }
+
+  /// Notes at `caller` how its calls are routed.
+  private func identify(_ address: IPAddress, _ port: UInt16, owner: PortOwner, for caller: DownstreamConnectionInfo)
+    -> CapturedDestination?
+  {
+    guard let names = names(of: caller) else { return nil }
     let found = CapturedDestination(
-      address.bytes, text: address.description, port: port, in: names, worker.state.workloadAddresses.value)
+      address.bytes, text: address.description, port: port, owner: owner.workload, in: names, worker.state.workloadAddresses.value)
     caller.pinnedEndpoint = found.pinnedEndpoint
     caller.callsWorkload = found.callsWorkload
     caller.routesByAuthority = found.routesByAuthority
+    caller.ownAddress = ownAddress(of: caller, calling: address)
     return found
+  }
+
+  /// The way to a virtual address is not the way to the server, so there only an address counts that the caller has bound.
+  private func ownAddress(of caller: DownstreamConnectionInfo, calling address: IPAddress) -> IPAddress? {
+    guard let own = caller.address.ip?.unmapped, !own.isLoopback else { return nil }
+    if let network = caller.port.network { return PrivateNetworks.at(network)?.container == nil ? nil : own }
+    return address.isVirtual && own == worker.hostAddresses.usualSource(toVirtual: address, at: worker.loop.now) ? nil : own
   }
 
   /// Then nothing is done before its first bytes, and the connection is spared the detour through protocol detection.

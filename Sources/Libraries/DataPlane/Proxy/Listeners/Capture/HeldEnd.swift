@@ -16,8 +16,13 @@ final class HeldEnd: TCPEnd, TCPEndObserver, TimerHandler {
   private var phase = Phase.held
   private var socket: SocketEnd?
   private var timer = TimerToken.none
+  private var resetsOnCrash: Bool = false
+  /// The rules of its network know `SYNQueue.Verdict.direct`, and lead out of it.
+  private let mayGoDirect: Bool
 
-  init(_ syn: SYNQueue.SYN, of workload: String, worker: Worker) {
+  init(_ syn: SYNQueue.SYN, of workload: String, on port: ListeningPort, worker: Worker) {
+    let network = port.network.flatMap(PrivateNetworks.at)
+    mayGoDirect = !port.isInContainer || network?.container != nil && network?.listeners != nil
     self.syn = syn
     self.worker = worker
     key = HeldConnections.Key(workload: workload, source: syn.source.ip, destination: syn.destination)
@@ -33,6 +38,14 @@ final class HeldEnd: TCPEnd, TCPEndObserver, TimerHandler {
     syn.decide(.accept)
   }
 
+  /// Lets the client connect by itself, so that it keeps its address, its socket options and its connection when the node stops.
+  func letPass() -> Bool {
+    guard phase == .held, mayGoDirect else { return false }
+    phase = .closed
+    syn.decide(.direct)
+    return true
+  }
+
   /// Takes the socket that a worker has accepted.
   func join(_ accepted: consuming Socket) {
     guard phase == .expected else { return accepted.resetOnClose() }
@@ -40,6 +53,7 @@ final class HeldEnd: TCPEnd, TCPEndObserver, TimerHandler {
     let socket = SocketEnd(ByteStream(accepted), address: syn.source, loop: worker.loop)
     self.socket = socket
     socket.observer = self
+    if resetsOnCrash { socket.resetOnCrash() }
     phase = .open
     do throws(SystemError) { try socket.open() } catch { return lose() }
     observer?.endReady(self)
@@ -90,6 +104,12 @@ final class HeldEnd: TCPEnd, TCPEndObserver, TimerHandler {
   func peekHello() -> ClientHello.Outcome? { socket?.peekHello() ?? .notTLS }
   func refuse(_ refusal: TunnelRefusal) {}
   func flush() {}
+
+  func resetOnCrash() {
+    resetsOnCrash = true
+    socket?.resetOnCrash()
+  }
+
   func startKeepAlive() { socket?.startKeepAlive() }
   var hasMore: Bool { socket?.hasMore ?? false }
   var plainDescriptor: Int32? { socket?.plainDescriptor }

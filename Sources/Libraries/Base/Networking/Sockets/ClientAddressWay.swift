@@ -1,0 +1,85 @@
+import CLinux
+import Glibc
+import Primitives
+import Synchronization
+
+/// Connects to the applications of one network from their clients' addresses, as far as the firewalls there let it.
+///
+/// Such a connection has a foreign address on loopback, which rules against spoofing drop: Docker's since 28.2 for the addresses of
+/// containers, and Tailscale's for its own. So each connection shows whether the way is open for its client.
+public final class ClientAddressWay: Sendable {
+  /// Makes an unconnected transparent socket of the family of an address, with the mark that keeps the replies in its network.
+  typealias MakeSocket = (IPAddress) throws(SystemError) -> Socket
+
+  public static let ofThisHost: ClientAddressWay = .init()
+
+  /// Below the ephemeral ports of Linux, Windows and macOS. With the port of one of the client's own connections, the two
+  /// connections would have the same four-tuple.
+  private static let sourcePorts: Range<UInt16> = 16_384..<32_768
+  private static let connections: Atomic<UInt16> = Atomic(0)
+
+  /// When the way was last found closed, by client.
+  private let closed: Mutex<[IPAddress: Instant]> = Mutex([:])
+
+  /// The clients whose applications have lately seen the node's address instead.
+  public func hiddenClients(at now: Instant) -> [IPAddress] {
+    closed.withLock { $0.filter { now - $0.value < SocketLimits.closedWayReportedFor }.map(\.key) }
+  }
+
+  /// Begins to connect. Nil where a firewall stops this client's address.
+  func connect(to address: SocketAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Socket? {
+    let now = EventLoop.monotonicNow()
+    if let found = closed.withLock({ $0[client] }), now - found < SocketLimits.closedWayKnownFor { return nil }
+    let socket = try Self.connect(to: address, as: client, make: make)
+    // Over loopback the kernel completes a handshake within `connect`, unless the server refuses it or is behind with accepting.
+    if Self.isEstablished(socket, within: .zero) { return socket }
+    guard let server = address.ip, !isOpen(to: server, as: client, at: now, make: make),
+      !Self.isEstablished(socket, within: .zero)
+    else { return socket }
+    return nil
+  }
+
+  /// Tries the way with a listener of its own. It counts as closed only if a plain connection, which is made later, gets through first.
+  func isOpen(to server: IPAddress, as client: IPAddress, at now: Instant, make: MakeSocket) -> Bool {
+    let isStopped = (try? Self.isStopped(to: server, as: client, make: make)) == true
+    closed.withLock { closed in
+      if closed.count >= SocketLimits.closedWaysMax { closed.removeAll() }
+      closed[client] = isStopped ? now : nil
+    }
+    return !isStopped
+  }
+
+  private static func isStopped(to server: IPAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Bool {
+    let listener = try make(server)
+    try Socket.bind(listener.descriptor, to: .ip(server, port: 0))
+    guard listen(listener.descriptor, 8) == 0, let place = listener.localAddress else { return false }
+    let tried = try connect(to: place, as: client, make: make)
+    let plain = try make(server)
+    try plain.beginConnecting(to: place)
+    let isStopped =
+      isEstablished(plain, within: SocketLimits.loopbackHandshake) && !isEstablished(tried, within: SocketLimits.loopbackLag)
+    _ = consume listener
+    return isStopped
+  }
+
+  private static func connect(to address: SocketAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Socket {
+    for _ in 0..<SocketLimits.transparentPortAttempts {
+      let offset = connections.wrappingAdd(1, ordering: .relaxed).newValue % UInt16(sourcePorts.count)
+      let socket = try make(client)
+      _ = cl_set_reuse_address(socket.descriptor)
+      do throws(SystemError) {
+        try Socket.bind(socket.descriptor, to: .ip(client, port: sourcePorts.lowerBound + offset))
+        try socket.beginConnecting(to: address)
+        return socket
+      } catch {
+        guard error.code == EADDRINUSE || error.code == EADDRNOTAVAIL else { throw error }
+      }
+    }
+    throw SystemError("connect to \(address) as \(client)", code: EADDRNOTAVAIL)
+  }
+
+  private static func isEstablished(_ socket: borrowing Socket, within timeout: Duration) -> Bool {
+    var entry = pollfd(fd: socket.descriptor, events: Int16(POLLOUT), revents: 0)
+    return poll(&entry, 1, Int32(timeout.inMilliseconds)) > 0 && entry.revents == Int16(POLLOUT)
+  }
+}

@@ -1,0 +1,8 @@
+/// Which ports of an attached unit or container are captured. Its options file says `all`, unless an earlier version has written it.
+public enum GuardedPorts: String, Sendable {
+  case all, declared
+
+  public static let variable: String = "MESH_GUARDED_PORTS"
+
+  var assignment: String { "\(Self.variable)=\(rawValue)" }
+}

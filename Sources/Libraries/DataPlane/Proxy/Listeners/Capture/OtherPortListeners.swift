@@ -1,0 +1,65 @@
+import Networking
+import SnapshotModel
+
+/// Tells whether a socket of the host's network is a workload's, and at a port that is not excluded.
+public typealias SocketOwnership = @Sendable (ListenerTable.Entry) -> Bool
+
+/// Who listens at an undeclared port of a host.
+public enum PortOwner: Codable, Sendable, Hashable {
+  /// By `WorkloadFacts.key`.
+  case workload(String)
+  case otherProgram
+  case nobody
+
+  public var workload: String? { if case .workload(let key) = self { key } else { nil } }
+}
+
+/// Finds the sockets behind the undeclared ports of this node's workloads. It asks the kernel each time, so it knows a port from the
+/// moment when that opens.
+struct OtherPortListeners: Sendable {
+  private struct Unit {
+    let key: String
+    let owns: SocketOwnership
+    /// At which the mesh calls it. A server on loopback or on a bridge stays out of the reach of other hosts.
+    let addresses: [IPAddress]
+  }
+
+  /// By index into the snapshot's `localWorkloads`, those in the host's network.
+  private var units: [Int: Unit] = [:]
+
+  /// - Parameter owners: by `namespace/name`.
+  init(_ snapshot: MeshSnapshot, owners: [String: SocketOwnership]) {
+    guard !owners.isEmpty else { return }
+    for (index, local) in snapshot.localWorkloads.enumerated() where snapshot.workloads.indices.contains(local.workload) {
+      let facts = snapshot.workloads[local.workload]
+      guard let owns = owners["\(facts.namespace)/\(facts.name)"] else { continue }
+      let addresses = ([local.address] + facts.nodeAddresses + facts.floatingAddresses).compactMap { IPAddress($0) }
+      units[index] = Unit(key: facts.key, owns: owns, addresses: addresses.filter { !$0.isLoopback })
+    }
+  }
+
+  func owner(at address: SocketAddress) -> PortOwner {
+    guard let ip = address.ip, let port = address.port else { return .nobody }
+    let listeners = Self.listeners(at: ip, among: ListenerTable.ofThisHost.entries(port: port) ?? [])
+    if listeners.isEmpty { return .nobody }
+    return units.values.first { listeners.allSatisfy($0.owns) }.map { .workload($0.key) } ?? .otherProgram
+  }
+
+  /// Where the application takes connections to this port; nil where it does not. No call may reach another program of the host.
+  func address(ofPort port: UInt16, of workload: LocalWorkload, at index: Int) -> String? {
+    if let network = workload.containerNetwork { return network.application.isLoopback ? nil : workload.address }
+    guard let unit = units[index], let open = ListenerTable.ofThisHost.entries(port: port) else { return nil }
+    let own = unit.addresses.first { address in
+      let listeners = Self.listeners(at: address, among: open)
+      return !listeners.isEmpty && listeners.allSatisfy(unit.owns)
+    }
+    return own?.description
+  }
+
+  /// The kernel prefers a socket that is bound to the address.
+  private static func listeners(at address: IPAddress, among open: [ListenerTable.Entry]) -> [ListenerTable.Entry] {
+    let accepting = open.filter { $0.accepts(at: address) }
+    let bound = accepting.filter { !$0.address.isUnspecified }
+    return bound.isEmpty ? accepting : bound
+  }
+}

@@ -1,0 +1,44 @@
+import Networking
+import Primitives
+import Synchronization
+
+/// Asks another node who listens at an undeclared port of its host, so that a call to one of its workloads gets mutual TLS.
+///
+/// No list that gossip spreads could do that: Galera's donor connects the moment that the joiner has opened its port.
+public final class RemotePortOwners: Sendable {
+  /// Returns nil where the node has not answered in time.
+  public typealias Ask = @Sendable (NodeName, SocketAddress, _ timeout: Duration) async -> PortOwner?
+
+  private struct Book {
+    var ask: Ask?
+    var owners: [SocketAddress: (owner: PortOwner, until: Instant)] = [:]
+    var silentUntil: [NodeName: Instant] = [:]
+  }
+
+  private let book: Mutex<Book> = Mutex(Book())
+
+  public func use(_ ask: Ask?) { book.withLock { $0.ask = ask } }
+
+  /// Nil where the node has to be asked.
+  func known(at address: SocketAddress, of node: NodeName, now: Instant) -> PortOwner? {
+    book.withLock { book in
+      if let known = book.owners[address], now < known.until { return known.owner }
+      return book.ask == nil || book.silentUntil[node].map { now < $0 } == true ? .nobody : nil
+    }
+  }
+
+  /// Without an answer the call goes on as one outside the mesh, and the other host judges it as such.
+  public func owner(at address: SocketAddress, of node: NodeName) async -> PortOwner {
+    var answer = await book.withLock { $0.ask }?(node, address, ProxyLimits.portOwnerTimeout)
+    // A node speaks for its own workloads only.
+    if case .workload(let key) = answer, !key.hasSuffix("@\(node)") { answer = nil }
+    let now = EventLoop.monotonicNow()
+    book.withLock { book in
+      if book.owners.count >= ProxyLimits.portOwnersMax { book.owners.removeAll() }
+      book.silentUntil[node] = answer == nil ? now + ProxyLimits.portOwnerSilence : nil
+      // A closed port may open at any moment.
+      if let answer, answer != .nobody { book.owners[address] = (answer, now + ProxyLimits.portOwnerKnownFor) }
+    }
+    return answer ?? .nobody
+  }
+}

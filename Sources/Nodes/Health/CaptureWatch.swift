@@ -1,0 +1,85 @@
+import Capture
+import Controllers
+import Dispatch
+import Membership
+import MeshActors
+import Networking
+import Problems
+
+/// Tries the node's ways through the host's firewall with real connections, and looks for ports that capture leaves open.
+actor CaptureWatch: NodeComponent {
+  /// For documentation (RFC 5737), and so a client of another host.
+  private static let client: IPAddress = .v4(0xCB00_71FE)
+  private static let namesMax: Int = 4
+
+  private let rules: HostCapture
+  private let workloads: LocalWorkloads
+  private var blocked: [IPAddress] = []
+
+  init(rules: HostCapture, workloads: LocalWorkloads) {
+    self.rules = rules
+    self.workloads = workloads
+  }
+
+  nonisolated var startPhase: StartPhase { .established }
+
+  func run() async {
+    await Reconciler().run(after: CaptureLimits.repairInterval) {
+      guard await rules.isCapturing else {
+        blocked = []
+        return .poll(CaptureLimits.repairInterval)
+      }
+      let found = await Self.tryWays(to: workloads.registrations.filter { $0.hostCapture?.capturesInbound == true })
+      // The rules may have gone meanwhile.
+      blocked = await rules.isCapturing ? found : []
+      return .poll(CaptureLimits.probeInterval)
+    }
+  }
+
+  /// On a thread that may block.
+  private static func tryWays(to servers: [WorkloadRegistration]) async -> [IPAddress] {
+    let server = servers.lazy.compactMap { IPAddress($0.address) }.first { !$0.isV6 && !$0.isLoopback }
+    return await withCheckedContinuation { done in
+      DispatchQueue.global().async {
+        if let server { TransparentProxy.tryWay(to: server, as: client, at: EventLoop.monotonicNow()) }
+        done.resume(returning: RedirectProbe.ofHost.blockedAddresses())
+      }
+    }
+  }
+
+  func problems() async -> [Problem] {
+    let captured = await workloads.registrations.filter { $0.hostCapture != nil || $0.capture != nil }
+    guard !captured.isEmpty else { return [] }
+    let redirect = Problem(
+      .captureBlocked, RedirectProbe.finding(about: blocked, in: "this host"), remedy: RedirectProbe.remedy(for: blocked))
+    return (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured)
+  }
+
+  private static func hiddenClients(of captured: [WorkloadRegistration]) -> [Problem] {
+    let ways = [("this host", ClientAddressWay.ofThisHost)] + captured.compactMap { one in one.network.map { ("\(one.key)", $0.clientAddresses) } }
+    return ways.compactMap { place, way in
+      let hidden = way.hiddenClients(at: EventLoop.monotonicNow())
+      guard !hidden.isEmpty else { return nil }
+      let names = hidden.map { $0 == client ? "other hosts" : "\($0)" }.sorted()
+      let listed = names.prefix(namesMax).joined(separator: ", ") + (names.count > namesMax ? " and \(names.count - namesMax) more" : "")
+      return Problem(
+        .clientAddress,
+        "a firewall of \(place) drops connections that the node makes from a caller's address, so applications see their own address "
+          + "instead of that of \(listed)")
+    }
+  }
+
+  private static func openPorts(of captured: [WorkloadRegistration]) -> [Problem] {
+    let unguarded = captured.filter { $0.otherPortKind == nil }
+    let ofHost = unguarded.contains { $0.hostCapture != nil } ? ListenerTable.ofThisHost.entries() ?? [] : []
+    return unguarded.compactMap { workload in
+      let inContainer = workload.network.flatMap { $0.container == nil ? nil : $0.listeners?.entries() } ?? []
+      let listeners = (workload.hostCapture == nil ? inContainer : ofHost).filter { listener in
+        !listener.address.isLoopback && !workload.ports.contains { $0.port == listener.port } && workload.hostCapture?.owns(listener) != false
+      }
+      let ports = Set(listeners.map(\.port)).sorted().map { "\($0)" }
+      guard !ports.isEmpty else { return nil }
+      return Problem(.openPort, "\(workload.key) listens on \(ports.joined(separator: ", ")), which is not captured; no policy applies there")
+    }
+  }
+}

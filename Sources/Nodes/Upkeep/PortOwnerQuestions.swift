@@ -1,0 +1,18 @@
+import Controllers
+import MeshActors
+import Networking
+import Proxy
+import Transport
+
+/// Lets the proxy ask other nodes who listens at the undeclared ports of their hosts.
+struct PortOwnerQuestions: NodeComponent {
+  let owners: RemotePortOwners
+  let system: SocketActorSystem
+
+  func run() async {
+    owners.use { [weak system] node, address, timeout in
+      guard let system else { return nil }
+      return try? await RemoteCall.with(timeout: timeout) { try await ProxyActor.on(node, using: system).portOwner(at: "\(address)") }
+    }
+  }
+}

@@ -1,0 +1,107 @@
+import Admin
+import Capture
+import Glibc
+import Networking
+import Primitives
+import SnapshotModel
+
+/// The container of an `attach --pid`, whose registration and rules it keeps up to date.
+final class CapturedContainer {
+  /// An ended container's registration stays for its successor, but not beyond this if the follower hangs.
+  private static let lingerTimeout: Duration = .seconds(60)
+
+  let network: ApplicationNetwork
+  /// As it is at the start.
+  let request: WorkloadRequest
+  private let container: Container
+  private let follower: FollowerLink?
+  /// What the node knows.
+  private var told: WorkloadRequest?
+  /// Nil until the first registration, which a probe should not delay.
+  private var nextProbe: ContinuousClock.Instant?
+  private var isBlocked: Bool = false
+
+  /// Moves the calling thread into the network of the process.
+  init(of process: pid_t, _ given: WorkloadRequest, _ exclusions: Exclusions, for node: AdminClient) throws {
+    let isRootless = NetworkNamespace(ofProcess: process)?.isRootless == true
+    guard given.ports.isEmpty || !isRootless else {
+      throw CommandFailure("the container of process \(process) \(Container.rootless)")
+    }
+    follower = try FollowerLink()
+    container = try Container(joining: process)
+    let address = try given.address.map(Command.applicationAddress) ?? container.address
+    var otherPorts = if let follower { follower.order.guardedPorts } else { OtherPorts?(given.ports.isEmpty ? .guarded : .named) }
+    // Its published ports arrive by loopback.
+    if isRootless { otherPorts = nil }
+    if otherPorts != nil, address.isLoopback { otherPorts = .guarded }
+    var request = given
+    request.address = "\(address)"
+    request.container = container.request(isOfProject: follower?.order.isOfProject == true)
+    request.container?.otherPorts = otherPorts
+    self.request = request
+    let ports = otherPorts == nil ? exclusions.capturedPorts(of: request.ports, listeningAt: address) : nil
+    network = try ApplicationNetwork(ofContainerAt: address, NamespaceRules(ofContainerWith: ports, exclusions), for: node)
+  }
+
+  var hasEnded: Bool { container.hasEnded }
+
+  /// One of them becomes readable when `update` has something to do.
+  var descriptors: [Int32] { [container.exitDescriptor, follower?.descriptor].compactMap(\.self) }
+
+  func update(_ connection: RegistrationConnection) throws {
+    let addresses = container.addressesWithSubnets
+    if !addresses.isEmpty { connection.request.container?.use(addresses) }
+    if let follower {
+      follower.update(connection)
+      try network.leadDatagrams(to: follower.order.datagramTargets(within: addresses.compactMap { AddressBlock($0) }))
+    }
+    // Before the withdrawal, so that callers begin to wait instead of failing.
+    tellNode(connection)
+    if let follower, follower.order.isStopping, !follower.report.isWithdrawn { follower.withdraw(connection) }
+    if let due = nextProbe, .now >= due { probe() }
+  }
+
+  func registered() {
+    follower?.report.isRegistered = true
+    nextProbe = nextProbe ?? .now
+  }
+
+  /// After the container's end. Its registration keeps the service's callers waiting for as long as the follower expects a successor.
+  func end(_ connection: RegistrationConnection) {
+    network.stopListening()
+    // Until the node has dropped the workload, its connects need the rules and routes to be refused instead of hanging.
+    defer {
+      connection.close()
+      pause(.milliseconds(500))
+    }
+    guard let follower, follower.order.awaitsSuccessor == true else { return }
+    follower.report.hasEnded = true
+    let deadline = ContinuousClock.now + Self.lingerTimeout
+    // The engine gives its addresses to other containers.
+    connection.request.container?.addresses = []
+    while let node = connection.descriptor, let link = follower.descriptor, follower.order.awaitsSuccessor == true, .now < deadline {
+      connection.request.container?.formerAddresses = follower.order.formerAddresses ?? []
+      tellNode(connection)
+      if !follower.report.isWithdrawn { follower.withdraw(connection) }
+      Signals.wait(on: [node, link], timeout: .seconds(1))
+      guard Signals.pending().allSatisfy({ ![SIGTERM, SIGINT, SIGHUP].contains($0) }), (try? connection.events()) != nil else { return }
+      follower.readOrder()
+    }
+  }
+
+  private func tellNode(_ connection: RegistrationConnection) {
+    let request = connection.request
+    // A closed connection will register with it.
+    guard connection.descriptor != nil else { return told = request }
+    guard told?.notReady != request.notReady || told?.container != request.container else { return }
+    if (try? connection.client.call(AdminAPI.updateWorkload, request, timeout: .seconds(5))) != nil { told = request }
+  }
+
+  private func probe() {
+    nextProbe = .now + CaptureLimits.probeInterval
+    let blocked = RedirectProbe.ofContainer.blockedAddresses()
+    if !blocked.isEmpty, !isBlocked { Terminal.errorLine(RedirectProbe.finding(about: blocked, in: request.workloadName)) }
+    isBlocked = !blocked.isEmpty
+    follower?.report.isBlocked = isBlocked
+  }
+}

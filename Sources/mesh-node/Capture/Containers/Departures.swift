@@ -1,0 +1,67 @@
+import Capture
+import Glibc
+import Networking
+import Primitives
+
+/// Keeps the registrations of a follower's ended containers until their successors have started, or none is to be expected.
+struct Departures {
+  /// The `attach --pid` of an ended container.
+  struct Lingering {
+    let container: EngineContainer
+    let network: NetworkNamespace?
+    let child: ChildProcess
+    let link: FollowerSocket?
+    var told: FollowerSocket.Order?
+  }
+
+  /// By the names of the engine's running containers.
+  var addressesInUse: [String: [String]] = [:]
+  private let plan: ContainerPlan
+  private var replacements: Replacements = .init()
+  private var lingering: [Lingering] = []
+
+  init(_ plan: ContainerPlan) { self.plan = plan }
+
+  var children: [ChildProcess] { lingering.map(\.child) }
+
+  mutating func note(_ container: EngineContainer, isStopping: Bool) {
+    guard isStopping else { return container.process.map { replacements.cancel($0) } ?? () }
+    note(container, hasEnded: false)
+  }
+
+  mutating func note(_ container: EngineContainer, hasEnded: Bool) {
+    guard !ComposeProject.isOneOff(container) else { return }
+    replacements.note(container, of: plan.service(of: container), hasEnded: hasEnded, at: EventLoop.monotonicNow())
+  }
+
+  mutating func keep(_ one: Lingering) {
+    note(one.container, hasEnded: true)
+    lingering.append(one)
+  }
+
+  func formerAddresses(for container: EngineContainer) -> [String]? {
+    replacements.formerAddresses(of: plan.service(of: container), used: addressesInUse)
+  }
+
+  /// A pod's network outlives its containers, and can have only one `attach --pid`. Returns whether it is free.
+  func release(_ network: NetworkNamespace?) -> Bool {
+    let holders = lingering.filter { $0.network == network }
+    for one in holders { one.child.signal(SIGTERM) }
+    return holders.isEmpty
+  }
+
+  /// - Parameters:
+  ///   - successors: the containers that run and do not stop, or are about to start.
+  ///   - registered: the names of the workloads that run. Each has taken the place of its predecessor of the same name.
+  mutating func update(successors: [EngineContainer], registered: Set<String>) {
+    replacements.expire(at: EventLoop.monotonicNow(), successors: Set(successors.map(plan.service)))
+    lingering.removeAll { $0.child.poll() != nil }
+    for (index, one) in lingering.enumerated() {
+      var order = plan.order(for: one.container, wasHealthy: false, isStopping: true)
+      order.formerAddresses = formerAddresses(for: one.container)
+      order.awaitsSuccessor =
+        one.container.process.map(replacements.has) == true && !registered.contains(plan.workloadName(of: one.container))
+      if exchange(&lingering[index].told, with: order) != order { one.link?.send(order) }
+    }
+  }
+}

@@ -1,0 +1,38 @@
+import Admin
+import Capture
+
+/// The virtual addresses of a project's services. What is not TCP has to be led from those to a container.
+struct ProjectAddresses {
+  /// A service keeps its address, so only a new one is a reason to ask sooner.
+  private static let intervals: ClosedRange<Duration> = .milliseconds(250)...Duration.seconds(30)
+
+  private var addresses: [String: String] = [:]
+  private var wanted: Set<String> = []
+  private var interval: Duration = intervals.lowerBound
+  private var nextLook: ContinuousClock.Instant = .now
+
+  /// See `FollowerSocket.Order.neighbours`.
+  mutating func neighbours(among containers: [EngineContainer], _ plan: ContainerPlan) -> [String: [String]]? {
+    guard plan.isOfProject else { return nil }
+    let services = Dictionary(grouping: containers.filter { !ComposeProject.isOneOff($0) }, by: plan.service)
+    if !wanted.isSuperset(of: services.keys) {
+      interval = Self.intervals.lowerBound
+      nextLook = .now
+    }
+    wanted = Set(services.keys)
+    if !wanted.isEmpty, .now >= nextLook { look(plan) }
+    let known = services.compactMap { name, replicas in
+      addresses[name].map { ($0, replicas.sorted { $0.name < $1.name }.flatMap(\.extras.addresses)) }
+    }
+    return Dictionary(known, uniquingKeysWith: +)
+  }
+
+  private mutating func look(_ plan: ContainerPlan) {
+    if let all = try? plan.client.call(AdminAPI.services, timeout: .seconds(1)) {
+      let own = all.filter { $0.namespace == plan.namespace }.compactMap { service in service.address.map { (service.name, $0) } }
+      addresses = Dictionary(own) { first, _ in first }
+    }
+    interval = wanted.isSubset(of: addresses.keys) ? Self.intervals.upperBound : min(interval * 2, Self.intervals.upperBound)
+    nextLook = .now + interval
+  }
+}
