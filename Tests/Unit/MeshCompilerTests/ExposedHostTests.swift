@@ -56,17 +56,21 @@ private struct Scene {
   @discardableResult
   mutating func expose(_ exposure: Exposure, host: String = host) throws -> ExposureChange {
     var change = ExposurePlan(exposure, hosts: [host], among: objects).change
-    let text = change.written.map(\.text).joined(separator: "---\n")
+    change.judge(by: try comparison(for: change), teams: [])
+    guard change.refusals.isEmpty else { return change }
+    try apply(change.written.map(\.text).joined(separator: "---\n"))
     let deleted = change.obsolete + change.dropped
+    objects.removeAll { deleted.contains($0.key) }
+    return change
+  }
+
+  func comparison(for change: ExposureChange) throws -> GatewayComparison {
+    let text = change.written.map(\.text).joined(separator: "---\n")
     let run = GatewayDryRun(try Fixture.settings(), gateways: [], applications: try Self.services())
     let versions = run.versions(
       of: objects.enumerated().map { StoredObject($1, created: UInt64($0 + 1)) }, writing: Fixture.changeSet(text).objects,
-      deleting: deleted)
-    change.judge(by: ReachComparer(versions, hosts: change.hosts).resultAmongAllHosts, teams: [])
-    guard change.refusals.isEmpty else { return change }
-    try apply(text)
-    objects.removeAll { deleted.contains($0.key) }
-    return change
+      deleting: change.obsolete + change.dropped)
+    return ReachComparer(versions, hosts: change.hosts).resultAmongAllHosts
   }
 
   private static func services() throws -> [WorkloadRecord] {
@@ -322,6 +326,24 @@ private struct Scene {
     #expect(isExposed(Scene.host, plain) && !isExposed("other.test", plain))
     #expect(
       listeners.filter { $0.port == 443 && isExposed(Scene.host, $0) }.map(\.serverNames) == [[ServerNamePattern(Scene.host)]])
+  }
+
+  @Test(arguments: [true, false])
+  func `a guard in front of no route keeps its name from another exposure`(isGuarded: Bool) throws {
+    var scene = Scene()
+    try scene.expose(Scene.exposure())
+    if isGuarded { try scene.login("login", "{group: \(GatewayAPI.group), kind: Gateway, name: \(Scene.name)}") }
+    scene.objects.removeAll { $0.key.kind == .httpRoute }
+    let issuer = ObjectKey(kind: .clusterIssuer, namespace: "", name: "ca")
+    let second = Exposure(namespace: "other", service: "web", port: 9080, issuer: issuer)
+    try scene.apply(second.documents(for: Scene.host).joined(separator: "---\n"))
+    try scene.add(.service, "web", in: "other", "ports: [{name: http, port: 9080}]")
+    func removal(after trial: GatewayComparison?) -> ExposureChange {
+      ExposureRemoval(of: [Scene.host], path: nil, in: "default", among: scene.objects, after: trial).change
+    }
+    let trial = try scene.comparison(for: removal(after: nil))
+    #expect(trial.gains.contains { $0.losses.contains { $0.kind == .login } } == isGuarded)
+    #expect(removal(after: trial).remarks.contains { $0.contains("stays closed") } == isGuarded)
   }
 
   @Test func `an open second name of a guarded service gets a remark`() throws {

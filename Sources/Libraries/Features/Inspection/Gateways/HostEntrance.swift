@@ -94,6 +94,20 @@ final class HostEntrance {
     return page
   }
 
+  /// What a request meets that no route takes; nil where nothing guards it, or the guards are not meant for this very name.
+  var unroutedPage: Page? {
+    guard listener.hostNames.contains(host) else { return nil }
+    var page = Page(route: gateway, gateways: listener.gateways(ofOwner: nil), domain: host)
+    if let logins = listener.access.logins, let index = logins.login(of: nil, at: host), index >= 0 {
+      let name = "SecurityPolicy \(logins[index].policy)"
+      page.login = name
+      page.guards.append(PageGuard(.login(logins[index]), of: name))
+    }
+    // At a shared port, the policies of one Gateway hold only for its routes.
+    if listener.accessByGateway.isEmpty { page.guards += ofListener + policies(of: nil) }
+    return page.guards.isEmpty ? nil : page
+  }
+
   private func route(under condition: RouteMatch) -> (route: Int, match: Int?)? {
     let known = routesByCondition[condition] ?? alternatives(under: condition)
     routesByCondition[condition] = known

@@ -7,6 +7,19 @@ public struct ReachComparer {
   /// For each place, parallel to the probes.
   private typealias Pages = [GatewayPortTable.Place: [Page?]]
 
+  /// A request that has led to a destination before.
+  private typealias Way = (place: GatewayPortTable.Place, probe: Probe, page: Page)
+
+  /// The pages of one host before and after the change.
+  private struct Survey {
+    let host: String
+    let old: Entrances
+    let new: Entrances
+    let probes: [Probe]
+    let oldPages: Pages
+    let newPages: Pages
+  }
+
   /// The routes, rules and guards that one comparison looks at, since other changes wait for it. A host of `expose` takes
   /// about fifty.
   private static let workMax: Int = 500_000
@@ -36,51 +49,73 @@ public struct ReachComparer {
     let old = before.entrances(of: host)
     let new = after.entrances(of: host)
     addHolders(of: host, old, new)
-    let earlier = old.filter { !routes(at: [$0.value]).isEmpty }
+    // A guard in front of no route counts where the name passes to another Gateway, whose routes it would have kept closed.
+    let unrouted = old.filter { $0.value.listener.gateways != new[$0.key]?.listener.gateways }.compactMapValues(\.unroutedPage)
+    let earlier = old.filter { !routes(at: [$0.value]).isEmpty || $0.value.routes.isEmpty && unrouted[$0.key] != nil }
     if earlier.isEmpty { return }
     guard let probes = Probe.all(for: routes(at: new.values), after: routes(at: earlier.values), limit: Self.workMax - work),
-      let oldPages = pages(at: earlier, probes),
+      let oldPages = pages(at: earlier, probes, orElse: unrouted),
       let newPages = pages(at: new.filter { earlier[$0.key] != nil || !routes(at: [$0.value]).isEmpty }, probes)
     else { return result.isComplete = false }
-    var ways: [RouteMatch: [String: [(place: GatewayPortTable.Place, probe: Probe, page: Page)]]] = [:]
-    for (place, all) in oldPages.sorted(by: { $0.key < $1.key }) {
-      for case (let index, let page?) in all.enumerated() {
-        for target in page.targets {
-          ways[probes[index].condition, default: [:]][target, default: []].append((place, probes[index], page))
-        }
-        guard page.isServed, page.domain == host, !newPages.values.contains(where: { $0[index]?.isServed == true }) else {
-          continue
-        }
-        result.closedPages[page.route] = result.closedPages[page.route] ?? old[place]?.url(probes[index].shownPath)
-      }
+    let survey = Survey(host: host, old: old, new: new, probes: probes, oldPages: oldPages, newPages: newPages)
+    addClosedPages(survey)
+    addGains(survey)
+  }
+
+  private mutating func addClosedPages(_ survey: Survey) {
+    for (place, index, page) in Self.listed(survey.oldPages) where page.isServed && page.domain == survey.host {
+      if survey.newPages.values.contains(where: { $0[index]?.isServed == true }) { continue }
+      result.closedPages[page.route] = result.closedPages[page.route] ?? survey.old[place]?.url(survey.probes[index].shownPath)
     }
+  }
+
+  private mutating func addGains(_ survey: Survey) {
+    var ways: [RouteMatch: [String: [Way]]] = [:]
+    for (place, index, page) in Self.listed(survey.oldPages) {
+      let probe = survey.probes[index]
+      for target in page.targets { ways[probe.condition, default: [:]][target, default: []].append((place, probe, page)) }
+    }
+    let origins = Dictionary(
+      uniqueKeysWithValues: survey.new.keys.map { ($0, [$0] + Self.abandoned(for: $0, survey.old, survey.new)) })
     var urls: [GatewayComparison.Gain: Set<String>] = [:]
-    for (place, entrance) in new {
-      let origins = [place] + Self.abandoned(for: place, old, new)
-      for case (let index, let page?) in (newPages[place] ?? []).enumerated() {
-        let probe = probes[index]
-        var formers = origins.compactMap { oldPages[$0]?[index] }
-        if entrance.listener.role.isTLS, oldPages[place]?[index]?.route != page.route {
-          // The clients of a plain page that now redirects to HTTPS come here.
-          let redirecting = newPages.filter { $0.value[index]?.guards.first?.check == .https }
-          formers += redirecting.compactMap { oldPages[$0.key]?[index] }.filter(\.isServed)
-        }
-        // A further path or port to a page must not be more open than all that led there before.
-        for target in page.targets where !formers.contains(where: { $0.targets.contains(target) }) {
-          let known = (ways[probe.condition]?[target] ?? []).filter { $0.place == place || $0.page.domain == host }
-          let needed = known.map { $0.page.moved(from: $0.probe, to: probe) }
-          if needed.allSatisfy({ !page.losses(since: $0).isEmpty }) { formers += needed.prefix(1) }
-        }
-        for former in formers {
-          let losses = page.losses(since: former)
-          if losses.isEmpty { continue }
-          var gain = GatewayComparison.Gain(host: host, audience: page.audience, losses: losses, gateways: former.gateways)
-          gain.login = page.login
-          urls[gain, default: []].insert(entrance.url(probe.shownPath))
-        }
+    for (place, index, page) in Self.listed(survey.newPages) {
+      guard let entrance = survey.new[place] else { continue }
+      let probe = survey.probes[index]
+      var formers = (origins[place] ?? []).compactMap { survey.oldPages[$0]?[index] }
+      if entrance.listener.role.isTLS, survey.oldPages[place]?[index]?.route != page.route {
+        formers += Self.redirected(at: index, survey)
+      }
+      for target in page.targets where !formers.contains(where: { $0.targets.contains(target) }) {
+        let known = (ways[probe.condition]?[target] ?? []).filter { $0.place == place || $0.page.domain == survey.host }
+        formers += Self.bypassed(known, by: page, at: probe)
+      }
+      for former in formers {
+        let losses = page.losses(since: former)
+        if losses.isEmpty { continue }
+        var gain = GatewayComparison.Gain(host: survey.host, audience: page.audience, losses: losses, gateways: former.gateways)
+        gain.login = page.login
+        urls[gain, default: []].insert(entrance.url(probe.shownPath))
       }
     }
     add(urls)
+  }
+
+  /// The plain pages whose clients are now redirected to HTTPS.
+  private static func redirected(at index: Int, _ survey: Survey) -> [Page] {
+    let redirecting = survey.newPages.filter { $0.value[index]?.guards.first?.check == .https }
+    return redirecting.compactMap { survey.oldPages[$0.key]?[index] }.filter(\.isServed)
+  }
+
+  /// A further path or port to a page must not be more open than all that led there before. Returns one of those if it is.
+  private static func bypassed(_ ways: [Way], by page: Page, at probe: Probe) -> ArraySlice<Page> {
+    let needed = ways.map { $0.page.moved(from: $0.probe, to: probe) }
+    return needed.allSatisfy { !page.losses(since: $0).isEmpty } ? needed.prefix(1) : []
+  }
+
+  private static func listed(_ pages: Pages) -> [(place: GatewayPortTable.Place, index: Int, page: Page)] {
+    pages.sorted { $0.key < $1.key }.flatMap { place, all in
+      all.enumerated().compactMap { index, page in page.map { (place, index, $0) } }
+    }
   }
 
   private func routes(at entrances: some Sequence<HostEntrance>) -> [Route] {
@@ -88,12 +123,14 @@ public struct ReachComparer {
   }
 
   /// Nil where that takes too much work.
-  private mutating func pages(at entrances: Entrances, _ probes: [Probe]) -> Pages? {
+  private mutating func pages(at entrances: Entrances, _ probes: [Probe], orElse unrouted: [GatewayPortTable.Place: Page] = [:])
+    -> Pages?
+  {
     var found: Pages = [:]
     for (place, entrance) in entrances {
       for probe in probes {
         guard work + entrance.work < Self.workMax else { return nil }
-        found[place, default: []].append(entrance.page(probe))
+        found[place, default: []].append(entrance.page(probe) ?? unrouted[place])
       }
       work += entrance.work
     }
