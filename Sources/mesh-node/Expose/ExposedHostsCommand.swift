@@ -51,9 +51,9 @@ struct ExposedHostsCommand {
     var remarks: [String] = []
     let report = try await client.atOneRevision { revision -> ApplyReport in
       let objects = try ExposureState(asking: client).objects
-      let trial = try writer.preview(ExposureRemoval(of: hosts, path: path, in: namespace, among: objects, after: nil).change)
-      let removal = try writer.judged(
-        ExposureRemoval(of: hosts, path: path, in: namespace, among: objects, after: trial.comparison).change)
+      let removal = try writer.judgedRemoval {
+        ExposureRemoval(of: hosts, path: path, in: namespace, among: objects, after: $0).change
+      }
       guard removal.refusals.isEmpty else {
         throw CommandFailure((removal.refusals + ["nothing was changed"]).joined(separator: "\n"))
       }

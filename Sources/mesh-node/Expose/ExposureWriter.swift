@@ -7,7 +7,7 @@ struct ExposureWriter {
   let client: AdminClient
   let namespace: String
 
-  func preview(_ change: ExposureChange) throws -> GatewayPreviewAnswer {
+  private func preview(_ change: ExposureChange) throws -> GatewayPreviewAnswer {
     let request = GatewayPreviewRequest(
       writing: Self.sources(change.written + change.secrets), deleting: change.obsolete + change.dropped, hosts: change.hosts,
       in: namespace)
@@ -17,7 +17,19 @@ struct ExposureWriter {
   /// The change with the refusals and remarks of its dry run.
   func judged(_ planned: ExposureChange) throws -> ExposureChange {
     guard planned.refusals.isEmpty else { return planned }
-    let answer = try preview(planned)
+    return Self.judged(planned, by: try preview(planned))
+  }
+
+  /// Plans a removal by its own dry run, and tries it again only where that has changed the plan.
+  func judgedRemoval(_ plan: (GatewayComparison?) -> ExposureChange) throws -> ExposureChange {
+    let plain = plan(nil)
+    guard plain.refusals.isEmpty else { return plain }
+    let trial = try preview(plain)
+    let removal = plan(trial.comparison)
+    return removal.dropped == plain.dropped ? Self.judged(removal, by: trial) : try judged(removal)
+  }
+
+  private static func judged(_ planned: ExposureChange, by answer: GatewayPreviewAnswer) -> ExposureChange {
     var change = planned
     change.judge(by: answer.comparison, teams: Set(answer.teams))
     if !answer.olderNodes.isEmpty {
