@@ -7,9 +7,20 @@ final class ClusterFileChoice: Sendable {
   /// A command may stop the node by which the choice was made.
   private let chosen: Mutex<String?> = Mutex(nil)
 
-  /// Besides the commands that inspect the mesh, these overwrite and stop nothing. `detach` changes its units under either file.
-  private static var harmless: [Command] {
-    [.check, .get, .history, .export, .analyze, .diagnose, .version, .token, .demo, .detach]
+  enum Choice {
+    /// There is no other.
+    case only(String)
+    case local
+    /// This folder has a file too, but only the installed node runs.
+    case installed
+
+    var path: String {
+      switch self {
+      case .only(let path): path
+      case .local: ClusterFile.standardPath
+      case .installed: InstalledNode.clusterFile
+      }
+    }
   }
 
   private let command: Command
@@ -19,33 +30,32 @@ final class ClusterFileChoice: Sendable {
   /// Tells the user once if there were two to choose from.
   func path(for scope: Scope) throws(CommandFailure) -> String {
     if let path = chosen.withLock({ $0 }) { return path }
-    let (path, note) = Self.choose(for: scope)
-    if let note {
+    let choice = Self.choose(for: scope)
+    let local = "./\(ClusterFile.standardPath)"
+    let installed = InstalledNode.clusterFile
+    switch choice {
+    case .only: break
+    case .local: Terminal.errorLine("note: using \(local); for this host's installed node, add --config \(installed)")
+    case .installed where command.fitsEitherCluster:
+      Terminal.errorLine("note: using \(installed), because no node of \(local) runs")
+    case .installed:
       // The clean-up of a demo that has ended must not reach the installed cluster.
-      guard path == ClusterFile.standardPath || isHarmless else {
-        throw CommandFailure(
-          """
-          no node of ./\(ClusterFile.standardPath) runs, but the installed node does, so it is unclear which cluster you mean
-          For the installed one, add --config \(path), change to another folder, or remove ./\(ClusterFile.standardPath).
-          """)
-      }
-      Terminal.errorLine("note: \(note)")
+      throw CommandFailure(
+        """
+        no node of \(local) runs, but the installed node does, so it is unclear which cluster you mean
+        For the installed one, add --config \(installed), change to another folder, or remove \(local).
+        """)
     }
-    chosen.withLock { $0 = path }
-    return path
+    chosen.withLock { $0 = choice.path }
+    return choice.path
   }
 
-  private var isHarmless: Bool { command.group == .inspect || Self.harmless.contains { $0.name == command.name } }
-
-  static func choose(for scope: Scope) -> (path: String, note: String?) {
+  static func choose(for scope: Scope) -> Choice {
     let local = ClusterFile.standardPath
     let installed = InstalledNode.clusterFile
-    guard fileExists(installed) else { return (local, nil) }
-    guard fileExists(local), (try? existingPath(local)) != (try? existingPath(installed)) else { return (installed, nil) }
-    guard scope != .stoppedNode, !hasRunningNode(local), hasRunningNode(installed) else {
-      return (local, "using ./\(local); for this host's installed node, add --config \(installed)")
-    }
-    return (installed, "using \(installed), because no node of ./\(local) runs")
+    guard fileExists(installed) else { return .only(local) }
+    guard fileExists(local), (try? existingPath(local)) != (try? existingPath(installed)) else { return .only(installed) }
+    return scope != .stoppedNode && !hasRunningNode(local) && hasRunningNode(installed) ? .installed : .local
   }
 
   private static func hasRunningNode(_ path: String) -> Bool {

@@ -80,14 +80,23 @@ struct Arguments: Sendable {
     guard let chosen = subcommand ?? command.subcommands.first(where: { $0.isDefault && operands.isEmpty }) else { return }
     for name in command.options.map(\.name) where !chosen.options.contains(name) && (flag(name) || value(name) != nil) {
       let finding = "'\(command.path) \(chosen.name)' has no option --\(name)"
-      let isStrict = [Command.rollout, .secret, .site, .trial].contains { $0.name == command.name }
-      guard !isStrict, name != "filename" else { throw UsageError(finding) }
+      guard !command.traits.contains(.refusesOptionsOfOtherSubcommands), name != "filename" else { throw UsageError(finding) }
       Terminal.errorLine("warning: \(finding), so it is ignored")
     }
   }
 
   /// The namespace to which `-n` limits a list; nil: all of them.
   var namespaceFilter: String? { flag("all-namespaces") ? nil : value("namespace") }
+
+  /// Reads `NAMESPACE/NAME`, or a name in the namespace of `-n`.
+  func qualified(_ text: String) throws(UsageError) -> (namespace: String, name: String) {
+    let parts = text.split(separator: "/").map(String.init)
+    guard parts.count == 2 else { return (value("namespace") ?? "default", text) }
+    if let other = value("namespace"), other != parts[0] {
+      throw UsageError("'\(text)' is not in the namespace \(other) of -n")
+    }
+    return (parts[0], parts[1])
+  }
 
   /// A word that means nothing is refused: who wrote it expects something of it.
   private static func surplus(_ word: String, _ command: Command) -> UsageError {

@@ -55,6 +55,7 @@ struct Command: Sendable {
   let group: Group
   /// Without a subcommand.
   let scope: Scope
+  let traits: Set<Trait>
   /// The operands as the usage line shows them; `Completer` reads this, too. Empty: it takes none. The command counts them itself.
   let operands: String
   /// Options that the usage line names, as nothing goes without them.
@@ -74,6 +75,14 @@ struct Command: Sendable {
   let run: @Sendable (Arguments) async throws -> ExitStatus
   var takesOperands: Bool { !operands.isEmpty || !subcommands.isEmpty }
   var startsProgram: Bool { !program.isEmpty }
+  var fitsEitherCluster: Bool { group == .inspect || traits.contains(.fitsEitherCluster) }
+
+  enum Trait: Sendable {
+    /// It overwrites and stops nothing of a cluster, so it may go to the installed node while this folder's cluster is down.
+    case fitsEitherCluster
+    /// It has never accepted them, so no script relies on that.
+    case refusesOptionsOfOtherSubcommands
+  }
 
   enum Group: String, CaseIterable, Sendable {
     case run = "Start and stop nodes"
@@ -87,7 +96,8 @@ struct Command: Sendable {
   }
 
   init(
-    _ name: String, _ group: Group, scope: Scope, mainOptions: String = "", operands: String = "", program: String = "",
+    _ name: String, _ group: Group, scope: Scope, traits: Set<Trait> = [], mainOptions: String = "", operands: String = "",
+    program: String = "",
     summary: String, discussion: String = "", examples: [String] = [], subcommands: [Subcommand] = [],
     options: [CommandOption] = [], everydayOptions: [String] = [], formats: [String] = OutputFormat.names,
     run: @escaping @Sendable (Arguments) async throws -> ExitStatus
@@ -96,6 +106,7 @@ struct Command: Sendable {
     path = name
     self.group = group
     self.scope = scope
+    self.traits = traits
     self.mainOptions = mainOptions
     self.operands = operands
     self.program = program

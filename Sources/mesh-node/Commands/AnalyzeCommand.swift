@@ -6,7 +6,7 @@ import Primitives
 
 extension Command {
   static let analyze = Command(
-    "analyze", .configure, scope: .cluster, operands: "[FILE|FOLDER ...]",
+    "analyze", .configure, scope: .cluster, traits: [.fitsEitherCluster], operands: "[FILE|FOLDER ...]",
     summary: "find mistakes in files or in the live configuration",
     discussion: """
       Reports findings with Istio's codes and levels. With files, it analyzes only those; with --live as well, it analyzes the

@@ -6,7 +6,8 @@ import Primitives
 
 extension Command {
   static let diagnose = Command(
-    "diagnose", .other, scope: .cluster, operands: "[FILE]", summary: "write an archive for a bug report",
+    "diagnose", .other, scope: .cluster, traits: [.fitsEitherCluster], operands: "[FILE]",
+    summary: "write an archive for a bug report",
     discussion: """
       Collects the state, logs, configuration and metrics of all nodes in a .tar.gz file. It leaves out the values of Secrets,
       keys, tokens and passwords, but contains the names of hosts, services and paths. Its file missing.txt lists what could

@@ -7,7 +7,8 @@ import Primitives
 /// Tokens, draining, forgetting, keys: what operators do to the cluster's nodes.
 extension Command {
   static let token = Command(
-    "token", .operate, scope: .cluster, operands: "SUBCOMMAND", summary: "create, list and revoke join tokens",
+    "token", .operate, scope: .cluster, traits: [.fitsEitherCluster], operands: "SUBCOMMAND",
+    summary: "create, list and revoke join tokens",
     discussion: "A join token admits a node that is not listed in the cluster file.",
     subcommands: [
       Subcommand(

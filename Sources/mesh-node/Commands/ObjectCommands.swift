@@ -4,7 +4,7 @@ import Primitives
 
 extension Command {
   static let get = Command(
-    "get", .configure, scope: .cluster, operands: "[KIND[,KIND]|all [NAME ...]] | KIND/NAME ...",
+    "get", .configure, scope: .cluster, traits: [.fitsEitherCluster], operands: "[KIND[,KIND]|all [NAME ...]] | KIND/NAME ...",
     summary: "show configuration objects",
     discussion: """
       YAML and JSON output include metadata.resourceVersion. If you apply it again after someone else has changed the object,
@@ -50,7 +50,8 @@ extension Command {
   }
 
   static let export = Command(
-    "export", .configure, scope: .cluster, summary: "print all configuration, in a form that can be applied",
+    "export", .configure, scope: .cluster, traits: [.fitsEitherCluster],
+    summary: "print all configuration, in a form that can be applied",
     discussion: """
       Prints YAML, or a List with -o json. The values of Secrets are never printed, so the output applies only to a cluster
       that still has them. For another cluster, use --without-secrets and create the Secrets again, or use backup and restore.
@@ -78,7 +79,7 @@ extension Command {
   }
 
   static let history = Command(
-    "history", .configure, scope: .cluster, summary: "list recent changes to the configuration",
+    "history", .configure, scope: .cluster, traits: [.fitsEitherCluster], summary: "list recent changes to the configuration",
     discussion: "You can roll back to any revision in the columns REVISION and BEFORE.",
     examples: ["mesh-node history"]
   ) { arguments in

@@ -4,7 +4,8 @@ import Primitives
 
 extension Command {
   static let rollout: Command = .init(
-    "rollout", .traffic, scope: .cluster, summary: "run a canary release with automatic rollback",
+    "rollout", .traffic, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands],
+    summary: "run a canary release with automatic rollback",
     discussion: "Without a subcommand, it lists the releases.",
     subcommands: [
       Subcommand(

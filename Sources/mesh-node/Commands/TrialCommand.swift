@@ -10,7 +10,8 @@ extension Command {
   ]
 
   static let trial = Command(
-    "trial", .configure, scope: .cluster, summary: "show or abort a change that runs on a few nodes first",
+    "trial", .configure, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands],
+    summary: "show or abort a change that runs on a few nodes first",
     discussion: """
       mesh-node apply --trial starts a trial. It continues even if that command is interrupted. Without a subcommand, this
       command shows the status.

@@ -3,7 +3,8 @@ import Nodes
 
 extension Command {
   static let version = Command(
-    "version", .other, scope: .cluster, summary: "print the versions of this program and of the running node",
+    "version", .other, scope: .cluster, traits: [.fitsEitherCluster],
+    summary: "print the versions of this program and of the running node",
     examples: ["mesh-node version"]
   ) { arguments in
     struct Versions: Codable {

@@ -1,6 +1,7 @@
 extension Command {
   static let demo = Command(
-    "demo", .run, scope: .node, summary: "run three nodes, Bookinfo and a little traffic on this machine",
+    "demo", .run, scope: .node, traits: [.fitsEitherCluster],
+    summary: "run three nodes, Bookinfo and a little traffic on this machine",
     discussion: """
       Starts n1, n2 and n3 as processes on 127.0.0.1, 127.0.0.2 and 127.0.0.3, runs Bookinfo's services behind them, and opens
       the page a few times a second. The key k kills the leader. A process that you kill is started again. Ctrl-C ends everything.

@@ -3,7 +3,8 @@ import Primitives
 
 extension Command {
   static let site: Command = .init(
-    "site", .traffic, scope: .cluster, operands: "SUBCOMMAND", summary: "connect this cluster to another cluster or to a guest",
+    "site", .traffic, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands], operands: "SUBCOMMAND",
+    summary: "connect this cluster to another cluster or to a guest",
     discussion: """
       A site can call only those services of another site that have a ServiceExport. It calls them as
       SERVICE.NAMESPACE.svc.clusterset.local.
