@@ -76,11 +76,11 @@ struct SystemService {
     }
   }
 
-  /// Sets up a joining node. A failure names the token's nodes that this host cannot reach.
+  /// Sets up a joining node. Where it finds no member in time, the failure names the token's nodes that this host cannot reach.
   func join(with token: JoinTokenText, clusterFile text: String?) async throws -> NodeStatus {
     do {
       return try await setUp(clusterFile: text) { $0.ready && $0.members.alive > 1 && $0.trustBundleVersion > 0 }.status
-    } catch let failure as CommandFailure {
+    } catch let failure as CommandFailure where failure.code == ETIMEDOUT {
       let results = NetworkChecks.reachability(of: token.peers, MeshPorts(of: token), severity: .error)
       let obstacles = results.filter { $0.outcome == .error }.flatMap { [$0.finding, $0.remedy].compactMap(\.self) }
       throw CommandFailure(([failure.message] + obstacles).joined(separator: "\n"))
@@ -135,13 +135,13 @@ struct SystemService {
       }
       try await Task.sleep(for: .milliseconds(200))
     }
-    throw failure("node \(node.name) is no member of the cluster after \(Int(timeout.inSeconds)) s")
+    throw failure("node \(node.name) is no member of the cluster after \(Int(timeout.inSeconds)) s", code: ETIMEDOUT)
   }
 
-  private func failure(_ summary: String) -> CommandFailure {
+  private func failure(_ summary: String, code: Int32? = nil) -> CommandFailure {
     let command = ["journalctl", "--identifier=mesh-node", "--output=cat", "--lines=\(Self.journalLines)"]
     let lines = ((try? ChildProcess.output(of: command)) ?? "").split(separator: "\n").map { "  " + Terminal.clean(String($0)) }
-    return CommandFailure((["\(summary); the end of its log:"] + lines + ["see also: mesh-node check"]).joined(separator: "\n"))
+    return CommandFailure(
+      (["\(summary); the end of its log:"] + lines + ["see also: mesh-node check"]).joined(separator: "\n"), code: code)
   }
-
 }
