@@ -97,6 +97,14 @@ struct NodePlacement: Sendable {
   }
 }
 
+extension ClusterFile {
+  /// The node with the addresses at which it would start now, and a note where those are not the file's.
+  public func placed(_ node: Node) -> (node: Node, note: String?) {
+    let placed = NodePlacement(of: node, in: self).node
+    return (placed, NodePlacement.note(of: placed, in: self))
+  }
+}
+
 extension IPAddress {
   /// Addresses for documentation, to which no host has a route of its own.
   public static let beyondDefaultRoute = ["198.51.100.1", "2001:db8:ffff::1"].compactMap { IPAddress($0) }

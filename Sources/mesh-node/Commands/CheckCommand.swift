@@ -7,7 +7,7 @@ import Primitives
 
 extension Command {
   static let check = Command(
-    "check", .run, scope: .node, summary: "check this host and its node for problems",
+    "check", .run, scope: .node, traits: [.fitsEitherCluster], summary: "check this host and its node for problems",
     discussion: """
       Checks the kernel, permissions, ports, peers, clock, DNS, firewall and disk, and changes nothing. Each finding says why
       it matters and what to do. The exit code is 1 if a check fails; warnings do not count.
@@ -47,8 +47,9 @@ extension Command {
   private static func checkNode(_ arguments: Arguments) throws -> [CheckResult] {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
+    let (placed, move) = file.placed(node)
     let firewalld = FirewalldChecks()
-    let address = node.ipAddresses.first ?? .any
+    let address = placed.ipAddresses.first ?? .any
     var results =
       HostChecks.all(dataDirectory: file.dataDirectory(of: node))
       + FirewallChecks.all(ports: file.ports, firewalld: firewalld?.ofNode(at: address, file.ports)) + SavedFirewall.checks
@@ -87,7 +88,8 @@ extension Command {
     }
     results += ClusterChecks.firstConfiguration(of: file, on: node)
     _ = try? ProcessSettings.raiseDescriptorLimit()
-    results += [HostChecks.openFiles] + node.ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
+    if let move { results.append(.warning(.ports, move)) }
+    results += [HostChecks.openFiles] + placed.ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
     // The nodes of a new cluster have not been started either.
     let peers = file.nodes.filter { $0 != node }.map {
       NetworkChecks.Peer(name: $0.name.string, address: node.peerAddress($0.dialledAddress, second: $0.secondAddress))

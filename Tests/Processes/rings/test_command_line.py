@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 import released_help
+from fault_lab import build_library
 from mesh import Mesh
 from paths import ROOT
 
@@ -120,3 +121,10 @@ def test_a_missing_sudo_is_named(mesh: Mesh, own_host: None) -> None:
     said = {command: run(program, command, cwd=mesh.directory, user=NOBODY, group=NOBODY, extra_groups=[]).stderr for command in ("members", "start")}
     assert "nobody needs the permission to read the mesh's state. Use sudo." in said["members"] and "/v1/" not in said["members"]
     assert "belongs to root" in said["start"] and "chown -R nobody" in said["start"]
+
+
+def test_check_does_not_take_missing_rights_for_missing_features(mesh: Mesh, own_host: None) -> None:
+    os.chmod(mesh.directory, 0o755)
+    program, library = shutil.copy(mesh.program, f"{mesh.directory}/copy"), build_library("powerless_namespace.c", f"{mesh.directory}/powerless.so")
+    done = run(program, "check", "--pre", cwd="/", user=NOBODY, group=NOBODY, extra_groups=[], env=os.environ | {"LD_PRELOAD": library})
+    assert "capture cannot be tried" in done.stdout and "lacks" not in done.stdout and "must be root" not in done.stderr, done

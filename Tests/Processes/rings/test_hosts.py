@@ -58,6 +58,8 @@ def test_bootstrap_says_what_to_keep(hosts):
 def test_a_node_starts_on_another_address(hosts):
     hosts[1].run("systemctl stop mesh-node")
     move(hosts[1], 12, 22)
+    said = refusal(hosts[1], "mesh-node check")
+    assert f"so the node runs at {NETWORK}.22" in said and "cannot start" not in said, said
     hosts[1].run("systemctl start mesh-node")
     eventually(lambda: sees(hosts[0], {"n1": f"{NETWORK}.11", "n2": f"{NETWORK}.22"}), "n2 is followed", 60)
     assert f"does not have {NETWORK}.12" in hosts[1].run("mesh-node status; mesh-node reload").stdout

@@ -40,7 +40,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
     case 0: .available
     case 1: .missing
     case -ENOENT: .noLibrary
-    case let code: .unknown(reason: "no network namespace to try it in: \(SystemError.text(-code))")
+    case let code: .unknown(reason: "this user gets no network namespace with the rights for it: \(SystemError.text(-code))")
     }
   }
 

@@ -7,11 +7,13 @@
 #include <errno.h>
 #include <linux/close_range.h>
 #include <linux/netlink.h>
+#include <net/if.h>
 #include <pthread.h>
 #include <sched.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/select.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -169,6 +171,13 @@ bool cl_nft_run(void *context, const char *commands, const char **text) {
   return own->result;
 }
 
+/// AppArmor may let a user namespace be made, and deny the rights in it.
+static bool may_administer_network(void) {
+  struct ifreq loopback = {.ifr_name = "lo", .ifr_flags = IFF_UP};
+  int any = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  return ioctl(any, SIOCSIFFLAGS, &loopback) == 0 || (errno != EPERM && errno != EACCES);
+}
+
 int cl_nft_try(const char *commands) {
   enum { REFUSED = 255 };
   if (!has_nft()) return -ENOENT;
@@ -176,6 +185,7 @@ int cl_nft_try(const char *commands) {
   if (child < 0) return -errno;
   if (child == 0) {
     if (unshare(CLONE_NEWNET) < 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0) _exit(errno);
+    if (!may_administer_network()) _exit(EPERM);
     unshare_descriptors(STDERR_FILENO);
     void *context;
     const char *text;
