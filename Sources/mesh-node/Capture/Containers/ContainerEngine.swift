@@ -69,6 +69,16 @@ struct ContainerEngine {
     return info?.runtime
   }
 
+  func version() throws -> DockerVersion? {
+    struct Info: Decodable {
+      enum CodingKeys: String, CodingKey { case version = "ServerVersion" }
+
+      let version: String?
+    }
+    let info: Info? = try get("/info")
+    return info?.version.map(DockerVersion.init)
+  }
+
   /// Nil where Docker's files about it cannot be read.
   static func container(starting process: pid_t, in directory: String) -> EngineContainer? {
     func read<Value: Decodable>(_ name: String) -> Value? {
