@@ -47,29 +47,53 @@ struct ContainerRuntime {
   func install(isDryRun: Bool) async throws -> [String] {
     var (file, before) = try daemonFile()
     try file.install(Self.scriptPath)
-    let lines = [
+    let restart = try reasonToRestart()
+    var lines = [
       "\(Self.scriptPath): a script that lets the mesh capture a container, and then runs runc",
-      "\(DockerDaemonFile.path): the runtime \"mesh\", as the default", "systemctl reload docker, which restarts no container",
+      "\(DockerDaemonFile.path): the runtime \"mesh\", as the default",
     ]
-    guard !isDryRun else { return ["for Docker, this would write and run:"] + lines.map { "  \($0)" } }
+    if restart == nil { lines.append("systemctl reload docker, which restarts no container") }
+    let due = try hasRuntimeAsDefault() ? [] : [restart].compactMap(\.self)
+    guard !isDryRun else { return ["for Docker, this would write and run:"] + lines.map { "  \($0)" } + due }
     try replaceFile(Self.scriptPath, with: Array(Self.script(ContainerHold.quotedProgram()).utf8), mode: 0o755)
-    try await replace(before, with: file) { $0 == DockerDaemonFile.runtime }
-    return lines + ["containers get it when they are made; for those that exist: docker compose up -d --force-recreate"]
+    try write(Array(file.text.utf8))
+    if restart == nil { try await reload(orRestore: before) { $0 == DockerDaemonFile.runtime } }
+    return lines + due + ["containers get it when they are made; for those that exist: docker compose up -d --force-recreate"]
   }
 
   func remove(isDryRun: Bool) async throws -> [String] {
     var (file, before) = try daemonFile()
+    let restart = try reasonToRestart()
+    // Until its restart, Docker gives the runtime to every new container.
+    let due = try hasRuntimeAsDefault() ? restart : nil
     let users = try engine.containers { _, _ in true }.filter { $0.runtime == DockerDaemonFile.runtime }.map(\.name).sorted()
-    file.remove(isInUse: !users.isEmpty)
+    let isInUse = !users.isEmpty || due != nil
+    file.remove(isInUse: isInUse)
     if !isDryRun {
-      try await replace(before, with: file) { $0 != DockerDaemonFile.runtime }
-      if users.isEmpty { unlink(Self.scriptPath) }
+      try write(Array(file.text.utf8))
+      if restart == nil { try await reload(orRestore: before) { $0 != DockerDaemonFile.runtime } }
+      if !isInUse { unlink(Self.scriptPath) }
     }
+    if let due { return [due, "new containers get runc after that; \(Self.scriptPath) stays until you run this again then"] }
     let rest =
       users.isEmpty
       ? "\(Self.scriptPath) \(isDryRun ? "would be" : "is") removed"
       : "\(Self.scriptPath) stays for \(users.joined(separator: ", ")); run this again when they have been made anew"
     return ["new containers of Docker \(isDryRun ? "would get" : "get") runc", rest]
+  }
+
+  private func hasRuntimeAsDefault() throws -> Bool { try engine.defaultRuntime() == DockerDaemonFile.runtime }
+
+  /// nil where a reload does no harm.
+  private func reasonToRestart() throws -> String? {
+    guard let version = try engine.version(), version.isSpoiledByReload else { return nil }
+    // Without a reload, nothing would show that Docker refuses a setting which it also has as an option.
+    let command = try Systemctl.facts(of: "docker.service").words("ExecStart")
+    if let option = ["--default-runtime", "--add-runtime"].first(where: { name in command.contains { $0.hasPrefix(name) } }) {
+      throw CommandFailure("docker.service has the option \(option); move it into \(DockerDaemonFile.path) first")
+    }
+    return "Docker \(version) is not reloaded, because containers with host-gateway could not start afterwards; "
+      + "the change needs this, which restarts the containers unless live-restore is on: systemctl restart docker"
   }
 
   private func daemonFile() throws -> (file: DockerDaemonFile, bytes: [UInt8]) {
@@ -78,19 +102,22 @@ struct ContainerRuntime {
     return (try DockerDaemonFile(bytes), bytes)
   }
 
-  /// A file that Docker refuses would keep it from starting at the next boot, so that is rolled back.
-  private func replace(_ before: [UInt8], with file: DockerDaemonFile, until isDone: (String?) -> Bool) async throws {
+  private func write(_ bytes: [UInt8]) throws {
     var status = stat()
     let mode = stat(DockerDaemonFile.path, &status) == 0 ? status.st_mode & 0o777 : 0o644
     mkdir("/etc/docker", 0o755)
-    try replaceFile(DockerDaemonFile.path, with: Array(file.text.utf8), mode: mode)
+    try replaceFile(DockerDaemonFile.path, with: bytes, mode: mode)
+  }
+
+  /// A file that Docker refuses would keep it from starting at the next boot, so that is rolled back.
+  private func reload(orRestore before: [UInt8], until isDone: (String?) -> Bool) async throws {
     _ = try? Systemctl.run("reload", "docker.service")
     let deadline = ContinuousClock.now + Self.reloadTimeout
     while ContinuousClock.now < deadline {
       if let runtime = try? engine.defaultRuntime(), isDone(runtime) { return }
       try await Task.sleep(for: .milliseconds(100))
     }
-    try replaceFile(DockerDaemonFile.path, with: before, mode: mode)
+    try write(before)
     throw CommandFailure("Docker has not taken the change, so \(DockerDaemonFile.path) is as before; see: journalctl -u docker")
   }
 }
