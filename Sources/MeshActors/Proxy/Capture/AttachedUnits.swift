@@ -86,7 +86,7 @@ public final class AttachedUnits: Sendable {
   /// The stopped units, and the services that have no process although their registration persists.
   public func withoutProcesses(besides stopped: [StoppedUnit]) -> [StoppedUnit] {
     let idle = records.withLock { $0.values }.filter { record in
-      record.unit.hasSuffix(".service") && !stopped.contains { $0.unit == record.unit }
+      record.unit.hasSuffix(".service") && !record.unit.hasSuffix("@.service") && !stopped.contains { $0.unit == record.unit }
         && (try? ControlGroup("\(record.controlGroup)/\(record.unit)"))?.id == nil
     }
     return stopped
