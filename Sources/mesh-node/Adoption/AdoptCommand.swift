@@ -27,7 +27,7 @@ extension Command {
   ) { arguments in
     let wishes = try AdoptionWishes(arguments)
     let format = try arguments.format
-    let timeout = try arguments.duration("timeout") ?? .seconds(120)
+    let timeout = try arguments.duration("timeout") ?? RestartWatch.usualTimeout
     guard geteuid() == 0 else { throw CommandFailure("only root sees the sockets of all programs: sudo mesh-node adopt") }
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; start each application with: mesh-node run --capture host -- COMMAND")
@@ -36,13 +36,17 @@ extension Command {
     let surveyor = HostSurveyor(
       client: try AdminClient(arguments), nodeAddress: IPAddress(node.address) ?? .any,
       namespace: arguments.value("namespace") ?? "default")
-    var plan = try AdoptionPlanner(surveyor.survey(), wishes) { (try? IPAddress.lookUp($0)) ?? [] }.plan()
+    var plan = try AdoptionPlanner(surveyor.survey(), wishes, lookUp: IPAddress.siteAddresses).plan()
     if format == .table { for line in plan.lines(isRun: arguments.flag("yes")) { Terminal.line(line) } }
     defer { if format != .table { try? show(plan, as: format) { _ in [] } } }
     guard arguments.flag("yes") else { return .done }
     for (index, step) in plan.steps.enumerated() {
       Terminal.errorLine("attaching \(step.program) as \(step.service) …")
-      try await step.run(surveyor, timeout: timeout)
+      do { try await step.run(surveyor, timeout: timeout) } catch let failure as CommandFailure {
+        let reason = failure.message.replacing("/proc/self/exe", with: "mesh-node").split(separator: "\n")
+        let advice = "the adoption has stopped; to go on without it: mesh-node adopt --yes --except \(step.program)"
+        throw CommandFailure((reason + [advice[...]]).joined(separator: "\n"))
+      }
       plan.steps[index].done = true
     }
     if format == .table, !plan.steps.isEmpty {
@@ -76,39 +80,17 @@ extension AdoptionWishes {
 extension AdoptionPlan.Step {
   /// Returns when the workload is healthy and its HTTP ports respond again, so that no two applications are down at once.
   fileprivate func run(_ surveyor: HostSurveyor, timeout: Duration) async throws {
-    let undo = "mesh-node detach \(kind == .container ? "--container " : "")\(program)"
-    let probes = possibleHTTPPorts.map(HTTPProbe.init).filter(\.getsResponse)
-    do { try ChildProcess.output(of: ["/proc/self/exe"] + arguments) } catch let failure as CommandFailure {
-      let reason = failure.message.replacing("/proc/self/exe", with: "mesh-node")
-      throw CommandFailure("\(reason)the adoption has stopped; to go on without it: --except \(program)")
+    guard kind == .container || kind == .project else {
+      let attacher = try UnitAttacher(program, Arguments(Array(arguments.dropFirst()), for: .attach))
+      let probes = possibleHTTPPorts.map(HTTPProbe.init).filter(\.getsResponse)
+      try attacher.attach()
+      return try await attacher.restart(within: timeout, probes: probes)
     }
+    try ChildProcess.output(of: ["/proc/self/exe"] + arguments)
     // Nothing was restarted, and the command has waited for every container.
     if kind == .project { return }
-    let began = ContinuousClock.now
-    var silent = probes
-    var nextNote = Duration.seconds(2)
-    while true {
-      let workload = try? surveyor.client.call(AdminAPI.workloads).first {
-        $0.node == surveyor.client.node && $0.namespace == surveyor.namespace && $0.serviceAccount == service
-      }
-      var state = workload?.health ?? "not registered"
-      if state == "healthy" {
-        silent = Array(silent.drop(while: \.getsResponse))
-        guard let probe = silent.first else { return }
-        state = "without a response to HTTP at \(probe.address)"
-      }
-      let waited = ContinuousClock.now - began
-      guard waited < timeout else {
-        throw CommandFailure(
-          "\(program) is attached, but \(state) after \(timeout), so the adoption has stopped\n"
-            + "see its log; mesh-node adopt --yes goes on with the rest, and this undoes it: \(undo)")
-      }
-      if waited >= nextNote {
-        Terminal.errorLine(
-          "  \(service) is \(state) after \(waited.components.seconds) s; waiting up to \(timeout.components.seconds) s …")
-        nextNote = waited + .seconds(10)
-      }
-      try await Task.sleep(for: .milliseconds(200))
+    try await RestartWatch(program: program, undo: "--container \(program)", timeout: timeout).wait {
+      surveyor.client.lackOfHealth { $0.namespace == surveyor.namespace && $0.serviceAccount == service }
     }
   }
 

@@ -69,29 +69,23 @@ struct HostSurveyor {
     }
     survey.workloads = workloads.filter { $0.namespace == namespace }
       .map { HostSurvey.Workload(app: $0.service ?? $0.serviceAccount, node: $0.node) }
-    survey.guards = try client.objects("kind=PeerAuthentication,AuthorizationPolicy")
-      .filter {
-        [namespace, "istio-system"].contains($0.namespace) && ($0.kind != "PeerAuthentication" || $0.json.contains("STRICT"))
-      }
+    survey.guards = try client.guards().filter { [namespace, "istio-system"].contains($0.namespace) }
       .map { "\($0.kind.lowercased())/\($0.name)" }
   }
 
   // MARK: Units
 
   private func units(and processes: [ProcessSockets]) throws -> [Program] {
-    let shown = try ChildProcess.output(of: ["systemctl", "show", "*.service", "*.socket", "*.timer"])
-    let facts = Dictionary(shown.split(separator: "\n\n").map { UnitFacts(shown: String($0)) }.map { ($0["Id"], $0) }) {
-      first, _ in
-      first
-    }
+    let shown = try Systemctl.facts(ofAll: ["*.service", "*.socket", "*.timer", "*.slice"])
+    let facts = Dictionary(shown.map { ($0["Id"], $0) }) { first, _ in first }
     let running = facts.filter { ["running", "listening", "waiting"].contains($0.value["SubState"]) }
-    let attached = Set(AttachedUnit.all.map(\.unit))
+    let attached = AttachedUnit.all
     var unclaimed = processes.filter { $0.pid != 1 && !Self.portHolders.contains($0.command) }
     var programs: [Program] = []
     for (id, unit) in running {
       guard let kind = id.split(separator: ".").last.flatMap({ Program.Kind(rawValue: String($0)) }) else { continue }
       var program = Program(kind, id)
-      program.isAttached = attached.contains(id)
+      program.isAttached = attached.contains { $0.covers(id) }
       program.isLocal = !["/lib/", "/usr/lib/", "/run/systemd/generator"].contains(where: unit["FragmentPath"].hasPrefix)
       program.listeners = unit.listeners
       if kind == .service {
@@ -106,7 +100,10 @@ struct HostSurveyor {
         program.starts = unit.triggeredService
         guard program.starts != nil else { continue }
       }
-      program.obstacle = Self.obstacle(unit) ?? (program.starts.map { facts[$0]?.obstacle } ?? unit.obstacle)
+      let service = facts[program.starts ?? id]
+      let filters = service.map { UnitFilters(of: [$0] + $0.slices.compactMap { facts[$0] }) }
+      program.obstacle = Self.obstacle(unit) ?? service?.obstacle ?? filters?.obstacle
+      program.warnings = filters?.warnings ?? []
       programs.append(program)
     }
     // The processes of one server share its sockets; those of an SSH session have none that is of interest.

@@ -25,11 +25,10 @@ struct ProcessSockets {
     let udp = byInode("udp")
     return fileNames(in: "/proc").compactMap { pid_t($0) }.sorted().compactMap { pid in
       guard pid != getpid() else { return nil }
-      let inodes = Set(fileNames(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") })
+      let inodes = Set(socketInodes(of: pid))
       guard inodes.contains(where: { tcp[$0] != nil || udp[$0] != nil }) else { return nil }
-      let group = HostFile.lines("/proc/\(pid)/cgroup")?.first { $0.hasPrefix("0::") }?.dropFirst(3) ?? ""
       return ProcessSockets(
-        pid: pid, command: HostFile.text("/proc/\(pid)/comm") ?? "", controlGroup: String(group),
+        pid: pid, command: HostFile.text("/proc/\(pid)/comm") ?? "", controlGroup: controlGroup(of: pid),
         tcp: inodes.compactMap { tcp[$0] }, udp: inodes.compactMap { udp[$0] })
     }
   }
@@ -44,12 +43,27 @@ struct ProcessSockets {
       processes += children.flatMap { $0.split(whereSeparator: \.isWhitespace) }.compactMap { pid_t($0) }
       index += 1
     }
-    let inodes = Set(
-      processes.prefix(descendantsMax).flatMap { pid in
-        fileNames(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") }
-      })
+    return listeners(of: processes.prefix(descendantsMax), inNetworkOf: "\(root)")
+  }
+
+  /// Where the processes of the chosen control groups accept TCP connections in the host's network.
+  static func listeners(where isChosen: (_ controlGroup: String) -> Bool) -> [SocketAddress] {
+    let processes = fileNames(in: "/proc").compactMap { pid_t($0) }.filter { isChosen(controlGroup(of: $0)) }
+    return Array(listeners(of: processes[...], inNetworkOf: "self"))
+  }
+
+  private static func listeners(of processes: ArraySlice<pid_t>, inNetworkOf member: String) -> Set<SocketAddress> {
+    let inodes = Set(processes.flatMap(socketInodes))
     guard !inodes.isEmpty else { return [] }
-    return Set(tables("tcp", of: "\(root)").filter { $0.state == .listening && inodes.contains($0.inode) }.map(\.local))
+    return Set(tables("tcp", of: member).filter { $0.state == .listening && inodes.contains($0.inode) }.map(\.local))
+  }
+
+  private static func socketInodes(of pid: pid_t) -> [UInt64] {
+    fileNames(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") }
+  }
+
+  static func controlGroup(of pid: pid_t) -> String {
+    String(HostFile.lines("/proc/\(pid)/cgroup")?.first { $0.hasPrefix("0::") }?.dropFirst(3) ?? "")
   }
 
   /// The sockets of both families in the network of a process.

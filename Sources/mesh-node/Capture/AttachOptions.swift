@@ -1,5 +1,7 @@
 import Admin
+import Networking
 import Nodes
+import Primitives
 
 /// The options of `attach` that describe a workload, as a unit passes them on.
 struct AttachOptions {
@@ -11,6 +13,8 @@ struct AttachOptions {
   /// With `place`.
   let run: [String]
   let request: WorkloadRequest
+  /// Where the node connects to the application.
+  let address: IPAddress
 
   /// - Parameter defaults: each like `--name=value`; it counts unless that option is given.
   init(_ arguments: Arguments, defaults: [String]) throws {
@@ -25,5 +29,6 @@ struct AttachOptions {
     run = place + defaults.filter { !named.contains($0.prefix { $0 != "=" }) } + given
     request = try WorkloadRequest(Arguments(run, for: .run))
     try request.validate(nodeAddress: node.address)
+    address = IPAddress(AddressForm.unbracketed(request.address ?? node.address)) ?? .any
   }
 }

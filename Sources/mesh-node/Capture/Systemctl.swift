@@ -13,6 +13,11 @@ enum Systemctl {
     UnitFacts(shown: try ChildProcess.output(of: ["systemctl", "show", unit]))
   }
 
+  /// A pattern stands for the loaded units that match it.
+  static func facts(ofAll units: [String]) throws -> [UnitFacts] {
+    UnitFacts.all(shown: try ChildProcess.output(of: ["systemctl", "show", "--"] + units))
+  }
+
   static func facts(ofLoaded unit: String) throws -> UnitFacts {
     let facts = try facts(of: unit)
     guard facts["LoadState"] == "loaded" else {

@@ -7,7 +7,7 @@ extension AttachedUnit {
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; start the application with: mesh-node run --capture host -- COMMAND")
     }
-    let facts = try Systemctl.facts(ofLoaded: unit)
+    let facts = try Systemctl.facts(ofLoaded: kind == .service ? shownService : unit)
     guard kind != .service else { return facts }
     guard let triggered = facts.triggeredService else {
       throw CommandFailure("\(unit) starts no service, but \(facts["Triggers"]): attach the services themselves")
@@ -21,14 +21,27 @@ extension AttachedUnit {
   /// systemd shows only instances of a template.
   private var shownService: String { isTemplate ? service.replacing("@.", with: "@mesh.") : service }
 
+  func filters() throws -> UnitFilters {
+    let facts = try Systemctl.facts(of: shownService)
+    return UnitFilters(of: [facts] + (try Systemctl.facts(ofAll: facts.slices)))
+  }
+
+  /// The unit while it is active, or the active instances of a template.
+  var activeUnits: [String] { units { $0 == "active" } }
+
+  private func units(inState isWanted: (String) -> Bool) -> [String] {
+    let found = (try? Systemctl.facts(ofAll: [unit.replacing("@.", with: "@*.")])) ?? []
+    return found.filter { isWanted($0["ActiveState"]) }.map { kind == .service && isTemplate ? $0["Id"] : unit }.sorted()
+  }
+
   func attach(_ options: Options) throws {
     guard ControlGroup.mountPoint != nil else {
       throw CommandFailure("this host has no cgroup v2 hierarchy; capture by user: mesh-node run --capture host --user NAME")
     }
     let facts = try Systemctl.facts(ofLoaded: shownService)
     try Systemctl.requirePackaged(workloadService)
-    if let obstacle = facts.obstacle { throw CommandFailure(obstacle) }
-    if let other = Self.all.first(where: { $0.name != name && $0.writtenPaths.contains(dropInPath) }) {
+    if let obstacle = try facts.obstacle ?? filters().obstacle { throw CommandFailure(obstacle) }
+    if let other = Self.all.first(where: { $0.name != name && overlaps($0) }) {
       throw CommandFailure("\(service) is attached as \(other.unit) already; first: mesh-node detach \(other.unit)")
     }
     var options = options
@@ -53,6 +66,10 @@ extension AttachedUnit {
     if !isPersistent, hasPersistentRegistration { try Systemctl.run("stop", persistentService) }
   }
 
+  private func overlaps(_ other: AttachedUnit) -> Bool {
+    other.writtenPaths.contains(dropInPath) || other.covers(service) || covers(other.unit)
+  }
+
   var hasPersistentRegistration: Bool { (try? Systemctl.property("ActiveState", of: persistentService)) == "active" }
 
   private func problemOfLoaded(_ options: Options) throws -> String? {
@@ -74,15 +91,14 @@ extension AttachedUnit {
     switch kind {
     case .service:
       // In one transaction, which keeps their order.
-      try Systemctl.run(["restart", service] + (isPersistent ? [persistentService] : []))
+      try Systemctl.run(["restart"] + activeUnits + (isPersistent ? [persistentService] : []))
     case .socket where !isTemplate: try Systemctl.run("try-restart", workloadService, service)
     case .socket, .timer: try Systemctl.run("try-restart", workloadService)
     }
     if kind != .service { _ = try? Systemctl.run("start", workloadService, withdrawService) }
-    guard try Systemctl.property("ActiveState", of: workloadService) == "active" else {
-      throw CommandFailure("\(unit) runs, but is not captured yet; see: journalctl -u \(workloadService)")
-    }
   }
+
+  var isRegistered: Bool { (try? Systemctl.property("ActiveState", of: workloadService)) == "active" }
 
   func requireAttached() throws {
     guard !Self.all.contains(where: { $0.name == name }) else { return }
@@ -101,9 +117,9 @@ extension AttachedUnit {
     for unit in units { try UnitFile.remove(unit.optionsFile.path) }
   }
 
-  /// Those of this host that systemd has started.
+  /// Those of this host that systemd has started, with the instances of a template in its place.
   static var running: [AttachedUnit] {
     guard Systemctl.isRunning else { return [] }
-    return all.filter { !["inactive", "failed", nil].contains(try? Systemctl.property("ActiveState", of: $0.unit)) }
+    return all.flatMap { $0.units { !["inactive", "failed"].contains($0) } }.compactMap { try? AttachedUnit($0) }
   }
 }

@@ -31,7 +31,7 @@ extension AdoptionPlan {
   fileprivate var commands: [String] {
     steps.map {
       $0.arguments.dropFirst().joined(separator: " ").replacing("--service \($0.service) --service-account", with: "as")
-        .replacing(" --health-listening", with: "").replacing(" --now", with: "")
+        .replacing(" --now", with: "")
     }
   }
 
@@ -54,11 +54,12 @@ extension AdoptionPlan {
     #expect(
       plan.commands == [
         "postgresql@15-main as postgresql --port 5433 --protocol tcp",
-        "rabbitmq-server as rabbitmq --port 5672 --port port-15672=15672 --port 25672 --protocol tcp",
+        "rabbitmq-server as rabbitmq --port 5672 --port http-15672=15672 --port 25672 --protocol tcp",
         "tomcat10 as tomcat --port 8080", "nginx as nginx --port 80 --port tls-443=443", "cron as cron",
         "php8.2-fpm as php-fpm",
       ])
-    #expect(plan.steps[0].arguments.suffix(2) == ["--health-listening", "--now"] && plan.warns("browsers at port 80, 443"))
+    #expect(plan.steps[0].arguments.last == "--now" && plan.warns("browsers at port 80, 443"))
+    #expect(plan.warnings.count { $0.contains("idleTimeout") } == 1)
   }
 
   @Test func `the host's own units and idle ones are left, unless they are named`() throws {
@@ -85,14 +86,28 @@ extension AdoptionPlan {
     #expect(plan.skipped.map(\.program) == ["redis-server.service"])
   }
 
-  @Test func `ports that the mesh cannot guard are named`() throws {
+  @Test func `only UDP ports are said to stay open`() throws {
     let plan = try adopt(
       unit("a.service", "10.0.0.2:7000", "10.0.0.2:7001", "10.0.1.2:7002", "0.0.0.0:41234") {
         $0.datagramPorts = [8125, 40_000]
       },
       unit("b.service", "0.0.0.0:40000"))
     #expect(plan.commands == ["a as a --port 7000 --port 7001 --address 10.0.0.2", "b as b --port 40000"])
-    #expect(plan.warns("7002 is at another address") && plan.warns("41234 seems") && plan.warns("UDP port 8125 stays"))
+    #expect(!plan.warns("7002") && !plan.warns("41234") && plan.warns("UDP port 8125 stays"))
+  }
+
+  @Test func `Patroni gets names for its primary and its replicas`() throws {
+    let patroni = try unit("patroni@15-main.service", "0.0.0.0:5432", "192.0.2.12:8008")
+    let plan = try adopt(patroni)
+    #expect(
+      plan.commands == [
+        "patroni@15-main as pg --port 5432 --port 8008 --protocol tcp --health-port 8008 --service-check db=8008/primary "
+          + "--service-check db-replicas=8008/replica --end-connections"
+      ])
+    #expect(plan.warns("postgresql.md"))
+    #expect(try adopt(patroni, site: ["db": "192.0.2.99"]).commands[0].contains(" pg-primary=8008/primary"))
+    #expect(try adopt(patroni, wish: { $0.names = ["patroni@15-main": "db"] }).commands[0].contains(" db-primary=8008/primary"))
+    #expect(try adopt(unit("patroni.service", "0.0.0.0:5432", "127.0.0.1:8008")).warns("no port of Patroni's API"))
   }
 
   @Test func `a socket or timer stands for its service`() throws {

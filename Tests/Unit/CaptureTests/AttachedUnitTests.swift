@@ -17,7 +17,7 @@ import Testing
     #expect(unit.files(options)[unit.dropInPath]?.contains("\nSlice=\(slice)\n") == true)
   }
 
-  @Test(arguments: ["", "../a", "a/b", "a\nExecStart=x", "%n", "-a", "a@", "a@.socket", "mesh-node.service", "mesh-workload@a"])
+  @Test(arguments: ["", "../a", "a/b", "a\nExecStart=x", "%n", "-a", "@", "a@.socket", "mesh-node.service", "mesh-workload@a"])
   func `other names are refused`(name: String) {
     #expect(throws: CaptureError.self) { try AttachedUnit(name) }
   }
@@ -27,6 +27,20 @@ import Testing
   ])
   func `a name of the mesh is made of the unit's`(unit: String, name: String) throws {
     #expect(try AttachedUnit(unit).serviceName == name)
+  }
+
+  @Test func `an attachment asks that all its ports be guarded`() throws {
+    let unit = try AttachedUnit("db")
+    #expect(unit.files(AttachedUnit.Options())[unit.optionsFile.path]?.hasSuffix("\nMESH_GUARDED_PORTS=all\n") == true)
+  }
+
+  @Test func `a template stands for its instances`() throws {
+    let unit = try AttachedUnit("sync@.service")
+    #expect(unit.serviceName == "sync" && unit.dropInPath == "/etc/systemd/system/sync@.service.d/mesh.conf")
+    #expect(unit.covers("sync@a.service") && !unit.covers("sync.service") && !unit.covers("sync@a.timer"))
+    #expect(unit.runs(in: "/system.slice/system-sync.slice/sync@a.service/worker"))
+    #expect(!unit.runs(in: "/user.slice/user-0.slice/user@0.service/app.slice/sync@a.service"))
+    #expect(try AttachedUnit("memory").runs(in: "/system.slice/_memory.service"))
   }
 
   @Test func `a socket holds the registration, and with fail-closed opens after it`() throws {

@@ -11,6 +11,11 @@ public struct AttachedUnit: Hashable, Sendable {
   private static let sliceSuffix = ".slice"
   private static let ownTemplates: [String] = ["mesh-workload@", "mesh-persistent@", "mesh-withdraw@", "mesh-container@"]
 
+  /// The peer of a captured program is its own node, which always answers.
+  public static let noteOnTimeouts: String =
+    "a program's own TCP timeouts and keepalives have no effect on its calls to workloads; "
+    + "a DestinationRule's connectionPool.tcp.idleTimeout ends those that go silent"
+
   public enum Kind: String, CaseIterable, Sendable { case service, socket, timer }
 
   /// Without `.service`, but with `.socket` or `.timer`.
@@ -26,11 +31,11 @@ public struct AttachedUnit: Hashable, Sendable {
     kind = Kind.allCases.first { text.hasSuffix(".\($0)") } ?? .service
     service = (kind == .service ? name : String(name.dropLast(kind.rawValue.count + 1))) + Self.suffix
     let isValid = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.@".contains($0)) }
-    guard isValid, let first = name.first, first.isLetter || first.isNumber, !service.hasSuffix("@\(Self.suffix)"),
+    guard isValid, let first = name.first, first.isLetter || first.isNumber, kind == .service || !isTemplate,
       name.utf8.count <= CaptureLimits.unitNameBytesMax
     else {
       throw CaptureError(
-        "a unit is named like reviews.service, reviews@1.service or reviews.socket, in at most \(CaptureLimits.unitNameBytesMax) letters, digits "
+        "a unit is named like reviews.service, reviews@1.service, reviews@.service or reviews.socket, in at most \(CaptureLimits.unitNameBytesMax) letters, digits "
           + "and -_.@, not \(text.debugDescription)")
     }
     guard name != "mesh-node", !Self.ownTemplates.contains(where: name.hasPrefix) else {
@@ -43,8 +48,22 @@ public struct AttachedUnit: Hashable, Sendable {
 
   /// The one whose slice this is.
   public static func owning(_ group: ControlGroup) -> AttachedUnit? {
-    guard group.components.last?.contains("mesh_") == true else { return nil }
-    return all.first { $0.optionsFile.captures(group.description) }
+    isOwnSlice(group) ? all.first { $0.optionsFile.controlGroups.contains(group) } : nil
+  }
+
+  static func isOwnSlice(_ group: ControlGroup) -> Bool {
+    group.components.last?.split(separator: "-").last?.hasPrefix("mesh_") == true
+  }
+
+  /// Whether that unit is this one, or an instance of this template.
+  public func covers(_ other: some StringProtocol) -> Bool {
+    unit == other || kind == .service && isTemplate && other.hasPrefix(name) && other.hasSuffix(Self.suffix)
+  }
+
+  /// Whether the processes of a control group are the unit's, in whichever slice it was started. A user's units are not.
+  public func runs(in group: String) -> Bool {
+    let service = group.split(separator: "/").first { !$0.hasSuffix(Self.sliceSuffix) }
+    return service.map { covers(ControlGroup.unitName(String($0))) } == true
   }
 
   /// With its suffix.
@@ -102,13 +121,15 @@ public struct AttachedUnit: Hashable, Sendable {
       dropIns[withdrawService] = withdrawal + (isTemplate ? [] : ["After=\(service)"])
     }
     var lines = Dictionary(uniqueKeysWithValues: dropIns.map { (Self.dropInPath(of: $0.key), $0.value) })
-    lines[optionsFile.path] = [OptionsFile.line("RUN_OPTIONS", run), OptionsFile.line("WITHDRAW_OPTIONS", options.withdraw)]
+    lines[optionsFile.path] = [
+      OptionsFile.line("RUN_OPTIONS", run), OptionsFile.line("WITHDRAW_OPTIONS", options.withdraw), "MESH_GUARDED_PORTS=all",
+    ]
     var files = lines.mapValues { ([header] + $0).joined(separator: "\n") + "\n" }
     files[Self.nameServicePath(beside: dropInPath)] = options.nameServiceSwitch
     return files
   }
 
-  /// The service of a socket with `Accept=yes`, which has an instance for each connection.
+  /// The service has instances, as that of a socket with `Accept=yes` has one for each connection.
   public var isTemplate: Bool { service.hasSuffix("@\(Self.suffix)") }
 
   private func serviceDropIn(_ options: Options) -> [String] {

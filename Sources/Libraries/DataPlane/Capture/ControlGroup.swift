@@ -32,6 +32,9 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
     try? self.init(String(line.dropFirst(unified.count)))
   }
 
+  /// systemd puts an underscore before a name that the kernel could take for its own, such as `memory.service`.
+  static func unitName(_ component: String) -> String { String(component.trimmingPrefix("_")) }
+
   public var description: String { "/" + components.joined(separator: "/") }
 
   private var directory: String { (Self.mountPoint ?? Self.nftablesRoot) + description }

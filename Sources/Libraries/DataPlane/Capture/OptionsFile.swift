@@ -55,11 +55,13 @@ public struct OptionsFile: Sendable {
     values(of: "service").last.map { (String(values(of: "namespace").last ?? "default"), String($0)) }
   }
 
+  public var serviceAccount: String { String(values(of: "service-account").last ?? "default") }
+
   /// The further services of `--service-check`, in the namespace of `service`.
   public var checkedServices: [String] { values(of: "service-check").map { String($0.prefix { $0 != "=" }) } }
 
   /// The name of a unit's workload, which is the last argument of its withdrawal.
   public var workload: String? { arguments(in: "WITHDRAW_OPTIONS").last }
 
-  func captures(_ group: String) -> Bool { values(of: "cgroup").contains(group.drop { $0 == "/" }) }
+  var controlGroups: [ControlGroup] { values(of: "cgroup").compactMap { try? ControlGroup(String($0)) } }
 }

@@ -18,7 +18,21 @@ public struct UnitFacts: Sendable {
     }
   }
 
+  /// - Parameter shown: the output of `systemctl show` for several units.
+  public static func all(shown: String) -> [UnitFacts] { shown.split(separator: "\n\n").map { UnitFacts(shown: String($0)) } }
+
   public subscript(name: Substring) -> String { properties[name]?.last.map(String.init) ?? "" }
+
+  /// The items of a list, which may have several lines.
+  public func words(_ name: Substring) -> [String] {
+    properties[name, default: []].flatMap { $0.split(separator: " ") }.map(String.init)
+  }
+
+  /// Those above the unit, from the innermost. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
+  public var slices: [String] {
+    let parts = self["Slice"].dropLast(".slice".count).split(separator: "-")
+    return parts.indices.reversed().map { parts[...$0].joined(separator: "-") + ".slice" } + ["-.slice"]
+  }
 
   /// Why attaching the service would not capture its application, and what to attach instead; nil when it would.
   public var obstacle: String? { ownNetwork ?? wrapper ?? container ?? escapedProcess }

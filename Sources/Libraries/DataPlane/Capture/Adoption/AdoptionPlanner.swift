@@ -44,6 +44,7 @@ public struct AdoptionPlanner {
     plan.warnings += plan.floatingAddresses.map {
       "calls to \($0) pass the mesh by, and STRICT will refuse them; to let them follow its holder: mesh-node floating-address add \($0)"
     }
+    if !plan.steps.isEmpty { plan.warnings.append(AttachedUnit.noteOnTimeouts) }
     if !survey.guards.isEmpty, !plan.steps.isEmpty {
       plan.warnings.append(
         "\(Self.list(survey.guards)) may refuse calls of and to these programs at once; adopt all hosts before STRICT and policies"
@@ -153,8 +154,6 @@ public struct AdoptionPlanner {
     /// Where the program listens, unless that is the node's address.
     var address: IPAddress?
     var onLoopback: [UInt16] = []
-    var onOtherAddresses: [UInt16] = []
-    var ephemeral: [UInt16] = []
   }
 
   private func ports(of program: Program) -> Ports {
@@ -162,7 +161,7 @@ public struct AdoptionPlanner {
       Set(program.listeners.filter { $0.ip.map(isWanted) == true }.compactMap(\.port))
     }
     func reachable(at address: IPAddress) -> Set<UInt16> {
-      numbers { program.kind == .container ? !$0.isLoopback : $0 == address || $0.isUnspecified && ($0.isV6 || !address.isV6) }
+      numbers { program.kind == .container ? !$0.isLoopback : $0.accepts(at: address) }
     }
     var ports = Ports()
     let open = numbers { !$0.isLoopback }
@@ -173,17 +172,12 @@ public struct AdoptionPlanner {
     var offered = reachable(at: best)
     ports.address = best == survey.nodeAddress ? nil : best
     ports.onLoopback = numbers(\.isLoopback).subtracting(open).sorted()
-    ports.onOtherAddresses = open.subtracting(offered).sorted()
     // A port in this range is taken as chosen by the kernel, unless the program has no other.
-    let drawn = offered.filter { survey.ephemeralPorts.contains($0) && $0 != Self.grpcPort }
-    if drawn.count < offered.count, program.kind != .socket {
-      ports.ephemeral = drawn.sorted()
-      offered.subtract(drawn)
-    }
+    let drawn = offered.filter(survey.ephemeralPorts.contains)
+    if drawn.count < offered.count, program.kind != .socket { offered.subtract(drawn) }
     ports.offered = offered.sorted()
     return ports
   }
-  private static let grpcPort: UInt16 = 50_051
 
   // MARK: Names
 
@@ -225,6 +219,11 @@ public struct AdoptionPlanner {
     return (name, warnings)
   }
 
+  private func isFree(_ name: String) -> Bool {
+    lookUp(name).isEmpty && !wishes.names.values.contains(name) && !survey.workloads.contains { $0.app == name }
+      && !survey.programs.contains { $0.defaultName == name }
+  }
+
   // MARK: Steps
 
   private func step(for program: Program, as name: String, warnings: [String]) -> AdoptionPlan.Step {
@@ -235,22 +234,26 @@ public struct AdoptionPlanner {
     var arguments = ["attach"] + (program.selector?.arguments ?? named)
     arguments += ["--service", name, "--service-account", name]
     for port in ports {
-      // A further port without a name speaks what the first speaks.
+      // A further port without a name speaks what the first speaks. One that is not known gets the default, as a first one does.
       let portName =
-        port.protocol == ports[0].protocol ? "" : "\(port.protocol == "auto" ? "port" : port.protocol)-\(port.number)="
+        port.protocol == ports[0].protocol ? "" : "\(port.protocol == "auto" ? "http" : port.protocol)-\(port.number)="
       arguments += ["--port", "\(portName)\(port.number)"]
     }
     if let first = ports.first {
       if first.protocol != "auto" { arguments += ["--protocol", first.protocol] }
       if let address = found.address { arguments += ["--address", "\(address)"] }
-      // Servers log a check that connects and says nothing, and MariaDB blocks its host in the end.
-      if program.kind == .service { arguments.append("--health-listening") }
+    }
+    var warnings = restartWarnings(program) + program.warnings + warnings + portWarnings(program, found)
+    if software.isPatroni, !ports.isEmpty {
+      let roles = PatroniRoles(of: name, ports: found.offered, isFree: isFree)
+      arguments += roles.arguments
+      warnings.append(roles.warning)
     }
     arguments += wishes.options + (program.kind == .container ? [] : ["--now"])
     let probed = program.kind == .service && !software.isProxy ? ports.filter { $0.protocol == "auto" } : []
     return AdoptionPlan.Step(
       kind: program.kind, program: program.id, service: name, ports: ports, arguments: arguments,
-      warnings: restartWarnings(program) + warnings + portWarnings(program, found),
+      warnings: warnings,
       possibleHTTPPorts: probed.map { .ip(found.address ?? survey.nodeAddress, port: $0.number) })
   }
 
@@ -268,12 +271,10 @@ public struct AdoptionPlanner {
     func note(_ numbers: some Collection<UInt16>, _ text: (String) -> String) {
       if !numbers.isEmpty { warnings.append(text(Self.list(numbers.sorted().map { "\($0)" }))) }
     }
-    let unguarded = "outside the mesh, and open under STRICT"
     note(ports.onLoopback) { "port \($0) is on loopback, and stays this host's own" }
-    note(ports.onOtherAddresses) { "port \($0) is at another address than the rest: it stays \(unguarded)" }
-    note(ports.ephemeral) { "port \($0) seems to be another at each start: it stays \(unguarded)" }
-    note(program.datagramPorts.filter { !survey.ephemeralPorts.contains($0) }) { "UDP port \($0) stays \(unguarded)" }
-    if KnownSoftware(program).opensPorts { warnings.append("the ports of its data connections stay \(unguarded)") }
+    note(program.datagramPorts.filter { !survey.ephemeralPorts.contains($0) }) {
+      "UDP port \($0) stays outside the mesh, and open under STRICT"
+    }
     let strangers = Set(program.clients.filter { !survey.isOwn($0) && !survey.meshAddresses.contains($0) }.map { "\($0)" })
     if !strangers.isEmpty, program.kind != .container {
       warnings.append("STRICT and ALLOW policies will refuse its clients outside the mesh: \(Self.list(strangers.sorted()))")

@@ -22,6 +22,8 @@ public struct HostSurvey: Sendable {
     public var isAttached = false
     /// Why `attach` would refuse it.
     public var obstacle: String?
+    /// What capture changes about the settings of its unit.
+    public var warnings: [String] = []
     /// Running services that systemd restarts with it.
     public var dependents: [String] = []
     /// TCP.

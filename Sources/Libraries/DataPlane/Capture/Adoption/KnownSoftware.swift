@@ -28,7 +28,7 @@ struct KnownSoftware {
         """)
   }
 
-  var belongsToMesh: Bool { isOne(of: "mesh-node mesh-workload mesh-withdraw mesh-container") }
+  var belongsToMesh: Bool { isOne(of: "mesh-node mesh-workload mesh-persistent mesh-withdraw mesh-container") }
 
   /// These run other people's code, which calls out now and then.
   var runsJobs: Bool { isOne(of: "cron crond atd anacron php uwsgi fcgiwrap supervisor supervisord celery sidekiq") }
@@ -46,12 +46,12 @@ struct KnownSoftware {
   /// These serve as soon as they listen, and may pass a probe on to their servers as a call of their own.
   var isProxy: Bool { isOne(of: "nginx haproxy varnish envoy traefik caddy squid trafficserver stunnel") }
 
-  /// These open further ports for each transfer.
-  var opensPorts: Bool { isOne(of: "vsftpd proftpd pure-ftpd") }
+  var isPatroni: Bool { stem == "patroni" }
 
   /// `redis-server` is `redis`, and `php8.2-fpm` is `php-fpm`. A local unit's name is the operator's choice, and stays.
   func name(isPackaged: Bool) -> String {
     guard isPackaged else { return ServiceName.made(of: stem) }
+    if isPatroni { return PatroniRoles.members }
     var words = stem.split(separator: "-")
     if words.count > 1, words.last == "server" { words.removeLast() }
     if let first = words.first, isOne(of: "php tomcat apache jetty exim") { words[0] = first.prefix(while: \.isLetter) }

@@ -1,0 +1,156 @@
+import Admin
+import Capture
+import Networking
+import Primitives
+
+/// `attach UNIT`, which `adopt` carries out too.
+struct UnitAttacher {
+  private let unit: AttachedUnit
+  private let facts: UnitFacts
+  private let arguments: Arguments
+  private let workload: AttachOptions
+  private let comparison: RestartComparison
+  private var request: WorkloadRequest { workload.request }
+
+  init(_ name: String, _ arguments: Arguments) throws {
+    var unit = try AttachedUnit(name)
+    facts = try unit.resolve()
+    workload = try AttachOptions(arguments, defaults: ["--service=\(unit.serviceName)"] + Self.socketDefaults(facts, arguments))
+    // An HTTP server gains more from being withdrawn before it stops. A template has no start or stop to follow.
+    let outlivesService = facts.leavesProcesses && workload.request.protocol == "tcp"
+    unit.isPersistent = unit.kind == .service && (outlivesService || unit.isTemplate)
+    self.unit = unit
+    self.arguments = arguments
+    comparison = RestartComparison(
+      before: Self.listeners(of: unit, facts), declared: workload.request.ports, at: workload.address,
+      ephemeral: EphemeralPorts.range)
+  }
+
+  func run() async throws -> [String] {
+    let isNow = arguments.flag("now")
+    let mistake = try otherInstances()
+    if isNow, let mistake { throw CommandFailure(mistake) }
+    try attach()
+    let warnings = try [mistake, unreachablePorts, hiddenName].compactMap(\.self) + unit.filters().warnings
+    warnings.forEach(Terminal.warn)
+    var lines = ["\(unit.unit) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"]
+    if request.takesCallersForLocal {
+      lines.append(
+        "on loopback it sees every caller as a local one; if it trusts those, attach it with --client-address caller")
+    }
+    lines.append(AttachedUnit.noteOnTimeouts)
+    if isNow, !unit.activeUnits.isEmpty {
+      try await restart(within: RestartWatch.usualTimeout)
+    } else {
+      lines.append(nextStep)
+    }
+    if let socket = facts.words("TriggeredBy").first(where: { $0.hasSuffix(".socket") }), request.port != 0 {
+      lines.append("while it is stopped, no call of the mesh starts it; for that, detach it and attach \(socket)")
+    }
+    return lines
+  }
+
+  func attach() throws {
+    var options = AttachedUnit.Options()
+    options.run = workload.run
+    options.withdraw = workload.place + ["--namespace=\(request.namespace)", request.workloadName]
+    options.failsClosed = try CaptureOptions(arguments).failsClosed
+    try unit.attach(options)
+  }
+
+  /// Returns when the unit answers where it did before.
+  ///
+  /// - Parameter probes: those that got a response before.
+  func restart(within timeout: Duration, probes: [HTTPProbe] = []) async throws {
+    let watch = RestartWatch(program: unit.unit, undo: unit.name, timeout: timeout)
+    let client = try AdminClient(arguments)
+    let restarted = unit.activeUnits
+    if restarted.isEmpty { throw watch.failure("does not run") }
+    if unit.kind == .service { Terminal.errorLine("restarting \(restarted.joined(separator: ", ")) …") }
+    do { try unit.restart() } catch let failure as CommandFailure {
+      throw watch.failure("did not restart: \(failure.message.split(separator: "\n").joined(separator: " "))")
+    }
+    guard unit.isRegistered else { throw watch.failure("is not captured yet; see: journalctl -u \(unit.workloadService)") }
+    var silent = probes
+    try await watch.wait {
+      let states = try restarted.map { try Systemctl.property("ActiveState", of: $0) }
+      if states.contains("failed") { return .final("has failed") }
+      let verdict = comparison.verdict(on: Self.listeners(of: unit, facts))
+      if case .lacks(let ports) = verdict {
+        return states.contains("inactive") ? .final("has stopped") : .awaited(Self.words(onMissing: ports))
+      }
+      if comparison.expectsHealth,
+        let lack = client.lackOfHealth(where: { $0.namespace == request.namespace && $0.name == request.workloadName })
+      {
+        return lack
+      }
+      silent = Array(silent.drop(while: \.getsResponse))
+      if let probe = silent.first { return .awaited("is without a response to HTTP at \(probe.address)") }
+      if case .mayLack(let ports) = verdict { return .doubtful(Self.words(onMissing: ports)) }
+      return nil
+    }
+  }
+
+  private static func words(onMissing ports: [UInt16]) -> String {
+    "no longer listens on port \(ports.map { "\($0)" }.joined(separator: ", "))"
+  }
+
+  private static func listeners(of unit: AttachedUnit, _ facts: UnitFacts) -> [SocketAddress] {
+    unit.kind == .service ? ProcessSockets.listeners(where: unit.runs) : facts.listeners
+  }
+
+  /// A socket unit says where it listens.
+  private static func socketDefaults(_ facts: UnitFacts, _ arguments: Arguments) -> [String] {
+    let wanted = arguments.value("port") == nil ? nil : (try? WorkloadRequest(arguments, defaultService: ""))?.port
+    guard let address = facts.listeners.first(where: { wanted == nil || $0.port == wanted })?.ip else { return [] }
+    let ports = facts.listeners.filter { $0.ip == address || $0.ip?.isUnspecified == true }.compactMap(\.port)
+    return Set(ports).sorted().map { "--port=\($0)" } + (address.isUnspecified ? [] : ["--address=\(address)"])
+  }
+
+  // MARK: Words
+
+  private var nextStep: String {
+    if unit.hasPersistentRegistration {
+      return "the new options hold after this, which ends its connections: systemctl restart \(unit.persistentService)"
+    }
+    guard unit.kind == .service else {
+      return "it is captured from the next start of \(unit.unit) or its service; --now does it at once"
+    }
+    if unit.isTemplate { return "each instance is captured from its next start" }
+    return "it is captured from its next start: systemctl restart \(unit.service)"
+  }
+
+  /// Debian ships both patroni.service and patroni@.service, and only one of them is used.
+  private func otherInstances() throws -> String? {
+    guard unit.kind == .service, !unit.name.contains("@"), ["inactive", "failed"].contains(facts["ActiveState"]) else {
+      return nil
+    }
+    let instances = try AttachedUnit("\(unit.name)@").activeUnits
+    guard !instances.isEmpty else { return nil }
+    return "\(unit.unit) does not run, but an instance of its name does; attach \(instances.joined(separator: " or "))"
+  }
+
+  private var unreachablePorts: String? {
+    guard let other = comparison.unreachable.first?.ip else { return nil }
+    let places = comparison.unreachable.map { "\($0)" }.joined(separator: ", ")
+    return "\(unit.unit) listens at \(places), but the node connects to \(workload.address), so calls of the mesh fail; "
+      + "attach it with --address \(other.isUnspecified ? IPAddress.loopback : other)"
+  }
+
+  private var hiddenName: String? {
+    let names = (request.port == 0 ? [] : [request.service]) + (request.serviceChecks ?? [:]).keys.sorted()
+    let answers = names.compactMap { name -> String? in
+      let addresses = IPAddress.siteAddresses(of: name).map { "\($0)" }
+      return addresses.isEmpty ? nil : "\(name) is \(addresses.joined(separator: ", "))"
+    }
+    guard !answers.isEmpty else { return nil }
+    return "in the site's DNS, \(answers.joined(separator: " and ")); captured programs get this service instead"
+  }
+}
+
+extension IPAddress {
+  /// What a name means without the mesh.
+  static func siteAddresses(of name: String) -> [IPAddress] {
+    ((try? lookUp(name)) ?? []).filter { address in !AddressBlock.virtual.contains { $0.contains(address.bytes) } }
+  }
+}
