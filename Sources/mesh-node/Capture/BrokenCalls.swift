@@ -1,32 +1,81 @@
 import Admin
+import Capture
+import Networking
 
 /// The calls of the last minutes that depend on workloads which are about to be detached.
 struct BrokenCalls {
-  private let client: AdminClient?
-  private let services: [(namespace: String, name: String)]
+  private typealias Service = (namespace: String, name: String)
+
   private let edges: [EdgeTraffic]
+  /// Those that have lasting connections from this host's units, none of which goes to a service's name.
+  private let byAddress: Set<EdgeTraffic>
+  /// The namespaces in which a caller needs an identity.
+  private let guarded: Set<String>
 
   /// Without a running node it knows none.
-  init(of services: [(namespace: String, name: String)], client: AdminClient?) {
-    self.client = client
-    self.services = services
+  init(client: AdminClient?) {
     edges = ((try? client?.call(AdminAPI.traffic))?.edges ?? []).filter(\.mutualTLS)
+    let services = edges.isEmpty ? [] : (try? client?.call(AdminAPI.services)) ?? []
+    let processes = edges.isEmpty ? [] : ProcessSockets.all
+    var peers: [[String]: Set<SocketAddress>] = [:]
+    for unit in AttachedUnit.all {
+      guard let service = unit.optionsFile.service else { continue }
+      let sockets = processes.filter { unit.runs(in: $0.controlGroup) }.flatMap(\.tcp).filter { $0.state == .established }
+      peers[[service.namespace, service.name], default: []].formUnion(sockets.map(\.remote))
+    }
+    byAddress = Set(edges.filter { $0.goesByAddress(peers[[$0.sourceNamespace, $0.source]] ?? [], among: services) })
+    guarded = Set(((try? client?.guards()) ?? []).map(\.namespace))
   }
 
-  /// For when the workloads have gone.
-  var warnings: [String] {
-    guard !edges.isEmpty else { return [] }
-    let serving = ((try? client?.call(AdminAPI.workloads)) ?? []).filter { $0.health != "leaving" }
-    return services.flatMap { namespace, name in
-      let hasOthers = serving.contains { $0.namespace == namespace && $0.service == name }
-      let callers = edges.filter { $0.destinationNamespace == namespace && $0.destination == name && !hasOthers }
-        .map { "\($0.sourceNamespace)/\($0.source)" }
-      let called = edges.filter { $0.sourceNamespace == namespace && $0.source == name }
-        .map { "\($0.destinationNamespace)/\($0.destination)" }
+  /// True for a service that was called and has called nobody.
+  func onlyAnswers(_ name: String, in namespace: String) -> Bool {
+    edges.contains { $0.called == (namespace, name) } && !edges.contains { $0.caller == (namespace, name) }
+  }
+
+  func warnings(of services: [(namespace: String, name: String)], staying: [WorkloadInfo]) -> [String] {
+    let byName = edges.filter { !byAddress.contains($0) }
+    let toGuarded = edges.filter { !guarded.isDisjoint(with: [$0.destinationNamespace, "istio-system"]) }
+    return services.flatMap { service -> [String] in
+      let id = "\(service.namespace)/\(service.name)"
+      let hasOthers = staying.contains { $0.namespace == service.namespace && $0.service == service.name }
+      let callers = byName.filter { $0.called == service && !hasOthers }.map(\.caller)
+      let needingIdentity = toGuarded.filter { $0.caller == service }.map(\.called)
+      let needingNames = byName.filter { $0.caller == service && !toGuarded.contains($0) }.map(\.called)
       return [
-        (callers, "\(namespace)/\(name) has no workload left, so calls to its name in the mesh fail; its callers are"),
-        (called, "\(namespace)/\(name) loses the mesh's names and its identity; it has called"),
-      ].filter { !$0.0.isEmpty }.map { "\($1) \(Set($0).sorted().joined(separator: ", "))" }
+        Self.warning("\(id) will have no workload left, so calls to its name in the mesh fail; its callers are", callers),
+        Self.warning("\(id) loses the mesh's names; it has called", needingNames),
+        Self.warning("\(id) loses the mesh's names, and the identity that policies ask for; it has called", needingIdentity),
+      ].compactMap(\.self)
+    }
+  }
+
+  private static func warning(_ start: String, _ services: [Service]) -> String? {
+    let names = Set(services.map { "\($0.namespace)/\($0.name)" }).sorted()
+    return names.isEmpty ? nil : "\(start) \(names.joined(separator: ", "))"
+  }
+}
+
+extension EdgeTraffic {
+  fileprivate var caller: (namespace: String, name: String) { (sourceNamespace, source) }
+  fileprivate var called: (namespace: String, name: String) { (destinationNamespace, destination) }
+
+  /// The members of a cluster call each other one by one, which a name cannot do.
+  ///
+  /// - Parameter peers: the other ends of the caller's open connections.
+  fileprivate func goesByAddress(_ peers: Set<SocketAddress>, among services: [ServiceInfo]) -> Bool {
+    let named = services.filter { ($0.namespace, $0.name) == called }
+    let virtual = Set(named.compactMap { $0.address.flatMap { IPAddress($0) } })
+    if peers.contains(where: { $0.ip.map(virtual.contains) == true }) { return false }
+    let endpoints = named.flatMap(\.endpoints).compactMap { try? SocketAddress(parsing: $0.address) }
+    return caller == called || !peers.isDisjoint(with: endpoints)
+  }
+}
+
+extension AdminClient {
+  /// The AuthorizationPolicies, and the PeerAuthentications that are STRICT.
+  func guards() throws -> [StoredObjectInfo] {
+    try objects("kind=PeerAuthentication,AuthorizationPolicy").filter {
+      $0.kind != "PeerAuthentication" || $0.json.contains("STRICT")
     }
   }
 }

@@ -13,20 +13,29 @@ struct CheckedServices {
       names.isEmpty ? [] : ((try? client?.call(AdminAPI.services)) ?? []).filter { names.contains([$0.namespace, $0.name]) }
   }
 
-  /// For when the workloads have gone. Forgets the names that have none left, and returns warnings.
-  func conclude() async -> [String] {
-    let now = before.isEmpty ? [] : (try? client?.call(AdminAPI.services)) ?? []
-    var warnings: [String] = []
-    for (id, old) in Dictionary(grouping: before, by: { "\($0.namespace)/\($0.name)" }).sorted(by: { $0.key < $1.key }) {
-      let left = now.filter { "\($0.namespace)/\($0.name)" == id }.flatMap(\.endpoints).map(\.health)
-      if old.flatMap(\.endpoints).contains(where: { $0.health == "healthy" }), !left.contains("healthy") {
-        warnings.append(
-          "\(id) has no healthy endpoint left, so new calls to that name fail; give its clients the server's address")
+  func warnings(without leaving: [WorkloadInfo]) -> [String] {
+    Self.endpoints(of: before).compactMap { service, endpoints in
+      let healthy = endpoints.filter { $0.health == "healthy" }
+      let staying = healthy.filter { endpoint in
+        !leaving.contains { $0.namespace == service.namespace && $0.node == endpoint.node && $0.name == endpoint.workload }
       }
-      if left.allSatisfy({ $0 == "leaving" }), let warning = await client?.forgetDetached(old[0].name, in: old[0].namespace) {
-        warnings.append(warning)
-      }
+      guard !healthy.isEmpty, staying.isEmpty else { return nil }
+      return "\(service.namespace)/\(service.name) will have no healthy endpoint left, so new calls to that name fail; "
+        + "give its clients the server's address"
     }
-    return warnings
+  }
+
+  /// For when the workloads have gone: the names that have none left.
+  var emptied: [(namespace: String, name: String)] {
+    let now = before.isEmpty ? [] : (try? client?.call(AdminAPI.services)) ?? []
+    return Self.endpoints(of: before).map { ($0.service.namespace, $0.service.name) }.filter { name in
+      now.filter { ($0.namespace, $0.name) == name }.flatMap(\.endpoints).allSatisfy { $0.health == "leaving" }
+    }
+  }
+
+  private static func endpoints(of services: [ServiceInfo]) -> [(service: ServiceInfo, endpoints: [EndpointInfo])] {
+    Dictionary(grouping: services) { "\($0.namespace)/\($0.name)" }.sorted { $0.key < $1.key }.map {
+      ($0.value[0], $0.value.flatMap(\.endpoints))
+    }
   }
 }

@@ -24,7 +24,7 @@ enum NodeChecks {
     }
     let mask = capabilityMask(client)
     var results = [readiness(status), leader(status), version(status), mask.map(capabilities)].compactMap(\.self)
-    results += movingAddresses(status, capabilities: mask) + replacedProcesses(status)
+    results += movingAddresses(status, capabilities: mask) + replacedProcesses(status) + ReplacedProgramCheck.results
     results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results +=
       membership(others, hasQuorum: status.consensus.leader != nil) + versions(of: others, comparedTo: status.version)

@@ -1,3 +1,4 @@
+import Capture
 import Cluster
 import Consensus
 import EnvoyAPI
@@ -141,7 +142,8 @@ struct ClusterStatus {
       stoppedUnits: node.features.attachedUnits.withoutProcesses(besides: serving?.stoppedUnits ?? []).map {
         StoppedUnitInfo(unit: $0.unit, ports: $0.ports, closedPorts: $0.closedPorts)
       },
-      leftoverConnections: serving?.followed?.endings.detached.isEmpty == false ? await node.proxy.leftoverConnections() : 0
+      leftoverConnections: serving?.followed?.endings.detached.isEmpty == false ? await node.proxy.leftoverConnections() : 0,
+      unitsToRestart: DetachedUnits.running
     )
   }
 

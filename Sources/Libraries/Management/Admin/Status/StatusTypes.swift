@@ -119,6 +119,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var stoppedUnits: [StoppedUnitInfo]?
   /// The connections that detached workloads still have through this node.
   public var leftoverConnections: Int?
+  /// The services of this host that have run since before they were detached.
+  public var unitsToRestart: [String]?
 }
 
 public struct StoppedUnitInfo: Codable, Sendable, Hashable {
