@@ -19,7 +19,8 @@ extension Command {
       throw UsageError(
         "expected services, services absent or services forget SERVICE; specify a node with --node, a namespace with -n")
     }
-    let request = ForgetServiceRequest(name: operands[1], namespace: arguments.value("namespace") ?? "default")
+    let (namespace, name) = try arguments.qualified(operands[1])
+    let request = ForgetServiceRequest(name: name, namespace: namespace)
     return try report(AdminClient(arguments).call(AdminAPI.forgetService, request, timeout: .seconds(30)), arguments)
   }
 }

@@ -47,7 +47,13 @@ extension Command {
       remove: arguments.flag("remove"), dryRun: arguments.flag("dry-run"), timeoutMilliseconds: Int(timeout.inMilliseconds))
     let answer = try AdminClient(arguments).call(AdminAPI.allow, request, timeout: timeout + .seconds(10))
     for note in answer.notes { Terminal.errorLine(Terminal.styled("note: ", .yellow) + Terminal.clean(note)) }
-    answer.report.recordedCalls?.warn(isDryRun: request.dryRun)
+    if request.dryRun, arguments.flag("everywhere"), !request.remove {
+      // Without the policies that go with it, a default deny refuses every call.
+      let advice = "apply this policy with those for the other callers; mesh-node apply --dry-run judges them together"
+      Terminal.errorLine(Terminal.styled("note: ", .yellow) + advice)
+    } else {
+      answer.report.recordedCalls?.warn(isDryRun: request.dryRun)
+    }
     try show(answer, as: format) { answer in
       let policy = answer.policy.split(separator: "\n").map { Terminal.clean(String($0)) }
       // A dry run prints nothing but YAML, for a file or for `apply`.

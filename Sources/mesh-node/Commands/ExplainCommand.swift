@@ -40,13 +40,13 @@ extension Command {
       throw UsageError("specify the request: [METHOD] URL, for example GET http://reviews:9080/reviews/0")
     }
     let gateway = try arguments.port("gateway")
-    let from = arguments.value("from")
+    let from = try arguments.value("from").map(arguments.qualified)
     let caller = arguments.value("as")
     guard (from == nil && caller == nil) != (gateway == nil) else {
       throw UsageError("specify the sender: --from WORKLOAD, --as WHO, or --gateway PORT")
     }
     var request = ExplainRequest(
-      from: from, gatewayPort: gateway, namespace: arguments.value("namespace") ?? "default",
+      from: from?.name, gatewayPort: gateway, namespace: from?.namespace ?? arguments.value("namespace") ?? "default",
       method: arguments.operands.count == 2 ? arguments.operands[0] : "GET", url: last,
       headers: try arguments.allValues("header").map(header), caller: caller, token: try arguments.value("token").map(token))
     request.gatewayAddress = arguments.value("gateway-address").map(AddressForm.canonical)

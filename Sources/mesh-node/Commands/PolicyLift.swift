@@ -16,15 +16,19 @@ struct PolicyLift {
     let all = try client.objects("kind=AuthorizationPolicy,PeerAuthentication")
     func isChosen(_ object: StoredObjectInfo) -> Bool { arguments.namespaceFilter ?? object.namespace == object.namespace }
     let obstacles = try client.call(AdminAPI.liftObstacles)
+    var mayStillRefuse = false
     for object in all where isChosen(object) {
       guard let kept = Self.entry(of: object, in: obstacles.staying) else { continue }
+      if kept.gateways.isEmpty { mayStillRefuse = true }
       let reason =
-        kept.gateways.isEmpty ? "selects no workload that runs" : "guards \(kept.gateways.joined(separator: " and "))"
+        kept.gateways.isEmpty
+        ? "selects no workload that runs; lift it again when one does" : "guards \(kept.gateways.joined(separator: " and "))"
       note("\(Self.title(object)) stays, as it \(reason)")
     }
     let ofWorkloads = all.filter { Self.entry(of: $0, in: obstacles.staying) == nil }
     let lifted = ofWorkloads.filter(isChosen)
     for wide in ofWorkloads where !isChosen(wide) && wide.namespace == "istio-system" {
+      mayStillRefuse = true
       note("\(Self.title(wide)) holds for the whole mesh, and may now refuse calls that the lifted policies admitted")
     }
     try judgeGateways(losing: lifted, obstacles)
@@ -40,7 +44,9 @@ struct PolicyLift {
     let report = try client.call(AdminAPI.delete, request, timeout: Self.timeout + .seconds(5))
     defer {
       if !isDryRun {
-        note("these workloads admit every caller now; to bring the policies back: mesh-node rollback \(revision)")
+        let outcome =
+          mayStillRefuse ? "the policies that stay may still refuse callers" : "these workloads admit every caller now"
+        note("\(outcome); to bring the policies back: mesh-node rollback \(revision)")
       }
     }
     return try conclude(report, as: format, dryRun: isDryRun, waited: true)

@@ -61,6 +61,8 @@ extension ProcessTests {
       let connection = try cluster.command(["explain", "--from", "details", "tcp://details:9080"], node: "n2")
       #expect(connection.output.hasPrefix("a connection to details, port 9080\n"), "\(connection)")
       #expect(connection.output.contains("verdict       denied by default/details-v1"), "\(connection)")
+      let qualified = try cluster.command(["explain", "--from", "default/details", "tcp://details:9080"], node: "n2")
+      #expect(qualified.status == 0, "\(qualified)")
       let portless = try cluster.command(["explain", "--from", "details", "tcp://details"], node: "n2")
       #expect(portless.status == 1 && portless.errors.contains("say which port"), "\(portless)")
     }
@@ -75,6 +77,8 @@ extension ProcessTests {
       #expect(planned.output.contains("cluster.local/ns/shop/sa/batch") && !planned.output.contains("revision"), "\(planned)")
       #expect(planned.errors.contains("first ALLOW policy of details") && planned.errors.contains("would refuse"), "\(planned)")
       #expect(try cluster.get("/details/0", through: "n1").status == 200)
+      let half = try allow("default/operator", "--everywhere", "--dry-run")
+      #expect(half.status == 0 && !half.errors.contains("would refuse"), "\(half)")
 
       #expect(try allow("shop/batch", "details").output.contains("authorizationpolicy/allow-details created"))
       #expect(try cluster.get("/details/0", through: "n1").status == 403)

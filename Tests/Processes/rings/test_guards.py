@@ -222,6 +222,9 @@ def test_lifting_the_policies_opens_no_gateway(mesh_node):
         assert "wide also guards" in said and "nothing also guards" not in said
         assert "own stays, as it guards the Gateway default/door" in lift("--force")
         assert names() == ["open", "own"] and [status(lab, path) for path in ("/", "/secret")] == [200, 403]
+        lab.apply(made("AuthorizationPolicy", "idle/deny-all", {}), made("PeerAuthentication", "idle/strict", {"mtls": {"mode": "STRICT"}}))
+        said = lift("-n", "idle")
+        assert "deny-all stays" in said and "admit every caller" not in said, said
 
 
 def test_a_safe_start_closes_what_loses_its_login_with_a_gateway_or_route(lab):

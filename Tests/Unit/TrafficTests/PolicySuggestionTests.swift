@@ -29,16 +29,16 @@ import Testing
 
   // MARK: Suggestions
 
-  @Test func `members of one service may make any call at all its ports`() throws {
+  @Test func `members of one service may make any call at any port`() throws {
     let calls = [Self.call("details", "POST", "/raft"), Self.call("productpage")]
     let it = PolicySuggestion(calls) {
       ["app": $0.app]
-    } memberPorts: {
-      $0.caller == Self.principal("details") ? [2379] : nil
+    } isAmongMembers: {
+      $0.caller == Self.principal("details")
     }
     let rules = try #require(it.policies.first?.rules)
     #expect(rules.map(\.principals) == ["productpage", "details"].map { ["cluster.local/ns/default/sa/\($0)"] })
-    #expect(rules[1].operations == [PolicySuggestion.Operation(port: 2379), PolicySuggestion.Operation(port: 9080)])
+    #expect(rules[1].operations.isEmpty && it.yaml([], isDryRun: false).hasSuffix("/sa/details]\n"))
   }
 
   @Test func `callers that do the same share a rule`() {

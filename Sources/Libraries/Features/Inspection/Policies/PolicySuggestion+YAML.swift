@@ -25,7 +25,8 @@ extension PolicySuggestion {
       lines.append("  # \(rule.calls) call\(rule.calls == 1 ? "" : "s"), the last at \(time(rule.last))")
       // Callers without an identity are matched by the lack of a principal.
       let source = rule.principals.isEmpty ? "notPrincipals: [\"*\"]" : "principals: \(list(rule.principals))"
-      lines += ["  - from:", "    - source:", "        \(source)", "    to:"]
+      lines += ["  - from:", "    - source:", "        \(source)"]
+      if !rule.operations.isEmpty { lines.append("    to:") }
       for operation in rule.operations {
         lines += ["    - operation:", "        ports: [\"\(operation.port)\"]"]
         if !operation.methods.isEmpty { lines.append("        methods: \(list(operation.methods))") }

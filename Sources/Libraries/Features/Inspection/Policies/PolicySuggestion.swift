@@ -14,6 +14,7 @@ public struct PolicySuggestion: Hashable, Sendable {
   public struct Rule: Hashable, Sendable, Codable {
     /// Without scheme; empty: callers that have no identity.
     public var principals: [String]
+    /// Empty: any.
     public var operations: [Operation]
     /// The calls that it stands for, and when the last of them came, in milliseconds since 1970.
     public var calls: UInt64
@@ -36,10 +37,10 @@ public struct PolicySuggestion: Hashable, Sendable {
   /// - Parameters:
   ///   - calls: the calls of the whole mesh. Calls that a policy has refused are left out.
   ///   - selector: the label by which a workload is found.
-  ///   - memberPorts: for a call between the members of one service, all ports of the called one; otherwise nil.
+  ///   - isAmongMembers: whether the caller and the called workload are members of one service.
   public init(
     _ calls: [RecordedCall], selector: (RecordedCall) -> [String: String]?,
-    memberPorts: (RecordedCall) -> [UInt16]? = { _ in nil }
+    isAmongMembers: (RecordedCall) -> Bool = { _ in false }
   ) {
     var groups: [Target: [RecordedCall]] = [:]
     for call in calls where call.count > call.refused {
@@ -54,7 +55,7 @@ public struct PolicySuggestion: Hashable, Sendable {
     policies = groups.sorted { $0.key < $1.key }.map { target, calls in
       Policy(
         namespace: target.namespace, name: "\(Self.objectName(target.value))-callers", selector: [target.label: target.value],
-        rules: Self.rules(calls.filter { memberPorts($0) == nil }) + Self.rules(ofMembers: calls, memberPorts))
+        rules: Self.rules(calls.filter { !isAmongMembers($0) }) + Self.rules(ofMembers: calls.filter(isAmongMembers)))
     }
   }
 
@@ -73,14 +74,13 @@ public struct PolicySuggestion: Hashable, Sendable {
 
   // MARK: Rules
 
-  /// The calls by which members elect a leader or recover are not seen in calm times, so they get all ports without limits.
-  private static func rules(ofMembers all: [RecordedCall], _ memberPorts: (RecordedCall) -> [UInt16]?) -> [Rule] {
-    let calls = all.filter { memberPorts($0) != nil }
+  /// The calls by which members elect a leader or recover are not seen in calm times, and nor are their ports.
+  private static func rules(ofMembers calls: [RecordedCall]) -> [Rule] {
     guard let last = calls.map(\.last).max() else { return [] }
     return [
       Rule(
         principals: Set(calls.map { $0.caller.replacing("spiffe://", with: "", maxReplacements: 1) }).sorted(),
-        operations: Set(calls.flatMap { [$0.port] + (memberPorts($0) ?? []) }).sorted().map { Operation(port: $0) },
+        operations: [],
         calls: calls.reduce(0) { $0 &+ $1.count &- $1.refused }, last: last)
     ]
   }

@@ -1,3 +1,4 @@
+import Capture
 import Inspection
 import Primitives
 import SnapshotModel
@@ -7,7 +8,7 @@ struct AllowTarget {
   let namespace: String
   /// Nil for the whole namespace.
   let label: (key: String, value: String)?
-  /// Never empty.
+  /// Empty for an application that does not run.
   let workloads: [WorkloadFacts]
   /// The ports on which those are called through services.
   let ports: Set<UInt16>
@@ -31,6 +32,13 @@ struct AllowTarget {
     let (namespace, name) = parts.count == 2 ? (parts[0], parts[1]) : (defaultNamespace, text)
     let found = snapshot.workloads(named: name, in: namespace)
     guard let first = found.first else {
+      if snapshot.hasName(name, in: namespace) || !AttachedUnit.accounts(of: name, in: namespace).isEmpty {
+        self.namespace = namespace
+        label = ("app", name)
+        workloads = []
+        ports = []
+        return
+      }
       throw AdminFailure(
         code: .notFound,
         message: "no workload of '\(name)' runs in namespace \(namespace)"
@@ -65,6 +73,8 @@ struct AllowedCallers {
     var running =
       parts.count > 2 ? [] : snapshot.workloads(named: parts.last ?? "", in: parts.count == 2 ? parts[0] : namespace)
     if running.isEmpty, parts.count == 1 {
+      let accounts = AttachedUnit.accounts(of: text, in: namespace)
+      if !accounts.isEmpty { return Set(accounts.map { "spiffe://\(trustDomain)/ns/\(namespace)/sa/\($0)" }) }
       let seen = await others().filter { $0.hasSuffix("/ns/\(namespace)/sa/\(text)") }
       if !seen.isEmpty { return seen }
       // A gateway has a namespace of its own, which people do not think of.
@@ -76,6 +86,13 @@ struct AllowedCallers {
       code: .notFound,
       message: "no workload of '\(text)' runs in namespace \(namespace), and none has called"
         + (snapshot.suggestion(for: text) ?? "; name its service account instead: \(namespace)/\(text)"))
+  }
+}
+
+extension AttachedUnit {
+  /// The service accounts of this host's units that are attached as that service, whether they run or not.
+  fileprivate static func accounts(of name: String, in namespace: String) -> Set<String> {
+    Set(all.map(\.optionsFile).filter { $0.service.map { $0 == (namespace, name) } == true }.map(\.serviceAccount))
   }
 }
 
@@ -91,6 +108,12 @@ extension MeshSnapshot {
     return endpoints { $0.namespace == namespace && $0.name == name }.compactMap(\.workload).map { workloads[$0] }.filter {
       $0.site == nil
     }
+  }
+
+  /// A name outlives the last workload of its service.
+  fileprivate func hasName(_ name: String, in namespace: String) -> Bool {
+    names.unclaimed["\(name).\(namespace).svc.\(settings.domain)"] != nil
+      || services.contains { $0.namespace == namespace && $0.name == name }
   }
 
   fileprivate func endpoints(of isWanted: (Service) -> Bool) -> [Endpoint] {

@@ -98,13 +98,13 @@ struct CallerAdmission {
     -> [String]
   {
     let name = target.name
-    func isOpen(_ workload: WorkloadFacts) -> Bool {
+    func isOpen(_ workload: WorkloadFacts?) -> Bool {
       access.before.policies(for: target.call(from: "", port: 0, to: workload)).allSatisfy { $0.requests.allow == nil }
     }
     var notes: [String] = []
     let open =
       target.label == nil
-      ? Set(target.workloads.filter(isOpen).map(\.canonicalService)).sorted() : isOpen(target.workloads[0]) ? [name] : []
+      ? Set(target.workloads.filter(isOpen).map(\.canonicalService)).sorted() : isOpen(target.workloads.first) ? [name] : []
     if !open.isEmpty {
       notes.append(
         "this is the first ALLOW policy of \(MeshHealth.list(open)): it shuts out every caller that it does not name, also gateways and clients "
@@ -140,6 +140,9 @@ struct CallerAdmission {
     -> [String]
   {
     var notes = shared.map { "\($0.reason); \(SharedAccount.hint)" }
+    if target.workloads.isEmpty {
+      notes.append("no workload of \(target.name) runs; the policy is for those with the label app=\(target.name)")
+    }
     for port in request.ports where !request.remove && !target.ports.isEmpty && !target.ports.contains(port) {
       let known = target.ports.sorted().map { "\($0)" }.joined(separator: ", ")
       notes.append("no service of \(target.name) leads to port \(port); its workloads listen on \(known)")
@@ -155,7 +158,8 @@ struct CallerAdmission {
 
 extension AllowTarget {
   fileprivate func call(from caller: String, port: UInt16, to workload: WorkloadFacts? = nil) -> RecordedCall {
-    let called = workload ?? workloads[0]
-    return RecordedCall(from: caller, to: (namespace, called.name, label?.value ?? called.app), port: port, protocol: "tcp")
+    let called = workload ?? workloads.first
+    let app = label?.value ?? called?.app ?? ""
+    return RecordedCall(from: caller, to: (namespace, called?.name ?? app, app), port: port, protocol: "tcp")
   }
 }

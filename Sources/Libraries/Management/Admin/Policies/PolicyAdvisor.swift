@@ -36,8 +36,8 @@ struct PolicyAdvisor {
     let suggestion = PolicySuggestion(calls.map(detail.reduced)) { call in
       guard let known = labels["\(call.namespace)/\(call.workload)"] else { return call.app.isEmpty ? nil : ["app": call.app] }
       return Self.selectingLabels.first { known[$0] != nil }.map { [$0: known[$0] ?? ""] }
-    } memberPorts: { call in
-      members["\(call.namespace)/\(call.workload)"].flatMap { $0.principal == call.caller ? $0.ports : nil }
+    } isAmongMembers: { call in
+      members["\(call.namespace)/\(call.workload)"] == call.caller
     }
     let admitted = Set(suggestion.policies.flatMap(\.rules).flatMap(\.principals).map { "spiffe://\($0)" })
     let shared = await node.sharedAccounts().filter { admitted.contains($0.principal) }
@@ -50,12 +50,11 @@ struct PolicyAdvisor {
       policies: suggestion.policies, nodes: nodes, sharedAccounts: shared, earlier: earlier)
   }
 
-  /// By `namespace/name`, the workloads whose identity no other application has.
-  private static func members(in snapshot: MeshSnapshot) -> [String: (principal: String, ports: [UInt16])] {
+  /// By `namespace/name`, the identities of workloads that no other application has.
+  private static func members(in snapshot: MeshSnapshot) -> [String: String] {
     let groups = Dictionary(grouping: snapshot.workloads.ofThisSite, by: \.principal).values
     let own = groups.filter { group in group.allSatisfy { $0.app == group[0].app } }.joined()
-    return Dictionary(own.map { ("\($0.namespace)/\($0.name)", ($0.principal, $0.hostPorts.map(\.port))) }) { first, _ in first
-    }
+    return Dictionary(own.map { ("\($0.namespace)/\($0.name)", $0.principal) }) { first, _ in first }
   }
 
   /// Labels that tell a workload from others, the most usual first.
