@@ -17,7 +17,9 @@ public distributed actor ProxyActor: MeshActor {
     MeshTarget("awaitRouting(row:)", order: .concurrent) { (actor: ProxyActor, row: [UInt8]) in
       try await actor.awaitRouting(row: row)
     },
-    MeshTarget("portOwner(at:)", order: .concurrent) { (actor: ProxyActor, address: String) in try await actor.portOwner(at: address) },
+    MeshTarget("portOwner(at:)", order: .concurrent) { (actor: ProxyActor, address: String) in
+      try await actor.portOwner(at: address)
+    },
     MeshTarget("servedRevision()") { (actor: ProxyActor) in try await actor.servedRevision() },
     MeshTarget("unopenedPorts()") { (actor: ProxyActor) in try await actor.unopenedPorts() },
     MeshTarget("recordedCalls()") { (actor: ProxyActor) in try await actor.recordedCalls() },

@@ -56,12 +56,15 @@ actor CaptureWatch: NodeComponent {
   }
 
   private static func hiddenClients(of captured: [WorkloadRegistration]) -> [Problem] {
-    let ways = [("this host", ClientAddressWay.ofThisHost)] + captured.compactMap { one in one.network.map { ("\(one.key)", $0.clientAddresses) } }
+    let ways =
+      [("this host", ClientAddressWay.ofThisHost)]
+      + captured.compactMap { one in one.network.map { ("\(one.key)", $0.clientAddresses) } }
     return ways.compactMap { place, way in
       let hidden = way.hiddenClients(at: EventLoop.monotonicNow())
       guard !hidden.isEmpty else { return nil }
       let names = hidden.map { $0 == client ? "other hosts" : "\($0)" }.sorted()
-      let listed = names.prefix(namesMax).joined(separator: ", ") + (names.count > namesMax ? " and \(names.count - namesMax) more" : "")
+      let listed =
+        names.prefix(namesMax).joined(separator: ", ") + (names.count > namesMax ? " and \(names.count - namesMax) more" : "")
       return Problem(
         .clientAddress,
         "a firewall of \(place) drops connections that the node makes from a caller's address, so applications see their own address "
@@ -75,11 +78,14 @@ actor CaptureWatch: NodeComponent {
     return unguarded.compactMap { workload in
       let inContainer = workload.network.flatMap { $0.container == nil ? nil : $0.listeners?.entries() } ?? []
       let listeners = (workload.hostCapture == nil ? inContainer : ofHost).filter { listener in
-        !listener.address.isLoopback && !workload.ports.contains { $0.port == listener.port } && workload.hostCapture?.owns(listener) != false
+        !listener.address.isLoopback && !workload.ports.contains { $0.port == listener.port }
+          && workload.hostCapture?.owns(listener) != false
       }
       let ports = Set(listeners.map(\.port)).sorted().map { "\($0)" }
       guard !ports.isEmpty else { return nil }
-      return Problem(.openPort, "\(workload.key) listens on \(ports.joined(separator: ", ")), which is not captured; no policy applies there")
+      return Problem(
+        .openPort, "\(workload.key) listens on \(ports.joined(separator: ", ")), which is not captured; no policy applies there"
+      )
     }
   }
 }

@@ -12,7 +12,9 @@ struct PortOwnerQuestions: NodeComponent {
   func run() async {
     owners.use { [weak system] node, address, timeout in
       guard let system else { return nil }
-      return try? await RemoteCall.with(timeout: timeout) { try await ProxyActor.on(node, using: system).portOwner(at: "\(address)") }
+      return try? await RemoteCall.with(timeout: timeout) {
+        try await ProxyActor.on(node, using: system).portOwner(at: "\(address)")
+      }
     }
   }
 }

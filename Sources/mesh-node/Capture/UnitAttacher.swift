@@ -51,6 +51,7 @@ struct UnitAttacher {
   }
 
   func attach() throws {
+    try Self.tryFirewall()
     var options = AttachedUnit.Options()
     options.run = workload.run
     options.withdraw = workload.place + ["--namespace=\(request.namespace)", request.workloadName]
@@ -89,6 +90,14 @@ struct UnitAttacher {
       if case .mayLack(let ports) = verdict { return .doubtful(Self.words(onMissing: ports)) }
       return nil
     }
+  }
+
+  /// A program that finds IPv6 closed goes on by IPv4.
+  private static func tryFirewall() throws {
+    guard let blocked = try? RedirectProbe.ofHost.blockedAddressesBeforeCapture(), !blocked.isEmpty else { return }
+    let message = "\(RedirectProbe.finding(about: blocked, in: "this host"))\n\(RedirectProbe.remedy(for: blocked))"
+    guard blocked.allSatisfy(\.isV6) else { throw CommandFailure("nothing was attached: \(message)") }
+    Terminal.warn(message)
   }
 
   private static func words(onMissing ports: [UInt16]) -> String {

@@ -19,7 +19,9 @@ enum FirewallChecks {
           why: "it refuses virtual addresses, STRICT ports and workloads with --fail-closed",
           fix: "start the node; to take this host's services out of the mesh: mesh-node detach --all"))
     }
-    guard !blocked.isEmpty else { return results + [.ok(.firewall, "a connection that is redirected like a captured call arrives")] }
+    guard !blocked.isEmpty else {
+      return results + [.ok(.firewall, "a connection that is redirected like a captured call arrives")]
+    }
     let result = CheckResult(
       area: .firewall, outcome: captures ? .error : .warning, finding: RedirectProbe.finding(about: blocked, in: "this host"),
       remedy: RedirectProbe.remedy(for: blocked))

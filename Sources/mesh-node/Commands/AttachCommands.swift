@@ -12,7 +12,7 @@ extension Command {
       the command captures the network of a process and runs until that process ends. All forms need root.
 
       A Compose project becomes a namespace, and each of its services a service with its own account. --port is SERVICE=PORT
-      there, for a port that the project does not declare.
+      there. Every TCP port of a unit or container is guarded; --port gives one a name, a protocol and the health check.
 
       --service defaults to the name of the unit or container, and --port to the ports of a socket or container. If the
       application listens on 127.0.0.1 only, add --address 127.0.0.1.
@@ -27,7 +27,7 @@ extension Command {
     options: ContainerSelector.options + [
       .flag("now", "capture UNIT at once: restart a running service, and wait until it listens again"),
       .value("except", "SERVICE", "leave this service of the project outside the mesh; repeatable"),
-      .flag("ignore-health", "send requests to a container whatever the engine's health check says"),
+      .flag("ignore-health", "do not let the engine's health check choose among replicas"),
       .flag("join", "share the project's services with the workloads that its namespace has already"),
       .value(
         "only-project", "PROJECT", "select only containers of this project (default: the one that has the labelled service)"),

@@ -57,7 +57,9 @@ extension Command {
       let client = try AdminClient(arguments)
       do {
         let ofNode =
-          try NodeChecks.all(client, of: node, ports: file.ports).filter { one in !results.contains { $0.finding == one.finding } }
+          try NodeChecks.all(client, of: node, ports: file.ports).filter { one in
+            !results.contains { $0.finding == one.finding }
+          }
           + IdentityChecks.all(client)
         results += try firewalld?.ofGateways(client.call(AdminAPI.status).listeners, ofNodeAt: address) ?? []
         return results + HardeningChecks.added(to: ContainerChecks.added(to: ofNode, client), client)

@@ -15,7 +15,8 @@ import Testing
     var random = SeededGenerator(seed: 1)
     let pieces = ["a", "A", "_", "-", ".", "1", String(repeating: "consumer-", count: 6)]
     for _ in 0..<200 {
-      let texts = Set((0..<8).map { _ in "x" + (0...random.index(below: 4)).map { _ in pieces[random.index(below: pieces.count)] }.joined() })
+      let texts = Set(
+        (0..<8).map { _ in "x" + (0...random.index(below: 4)).map { _ in pieces[random.index(below: pieces.count)] }.joined() })
       let all = try texts.map { try container($0, service: $0) }
       let names = all.map { $0.among(all).workloadName }
       #expect(Set(names).count == texts.count, "\(texts)")

@@ -84,7 +84,9 @@ import Testing
     #expect(cl_nft_try("no such command") == 1)
   }
 
-  @Test(.enabled(if: hasKernelSupport, "no network namespace with nftables can be made here"), arguments: [nil, [], [80]] as [[UInt16]?])
+  @Test(
+    .enabled(if: hasKernelSupport, "no network namespace with nftables can be made here"),
+    arguments: [nil, [], [80]] as [[UInt16]?])
   func `the kernel takes a container's rules and its seal`(ports: [UInt16]?) throws {
     let exclusions = try Exclusions(outbound: ["5432", "10.0.0.0/8"], inbound: ["81", "fd00::/8"])
     var rules = NamespaceRules(ofContainerWith: ports, exclusions)
@@ -101,7 +103,8 @@ import Testing
       selector: .controlGroup(try ControlGroup("a")), inboundPorts: [80], exclusions: exclusions, failsClosed: false,
       guardsOtherPorts: true)
     func others(isStrict: Bool) -> [String] {
-      CapturedWorkload(settings, outboundPort: 1, isStrict: isStrict, exceptions: [82]).strict.filter(\.looksAtSockets).map(\.match)
+      CapturedWorkload(settings, outboundPort: 1, isStrict: isStrict, exceptions: [82]).strict.filter(\.looksAtSockets).map(
+        \.match)
     }
     #expect(others(isStrict: true).map { $0.contains("tcp dport != { 81, 82 } socket cgroupv2") } == [true])
     #expect(others(isStrict: false).map { $0.contains("tcp dport { 82 } ") } == [true])

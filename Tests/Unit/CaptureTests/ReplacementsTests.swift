@@ -10,8 +10,12 @@ import Testing
     return EngineContainer(name: "api-1", try JSONDecoder().decode(EngineContainer.Details.self, from: Data(text.utf8)))
   }
 
-  @Test(arguments: [([], 2, true), ([], 3, false), (["api"], 29, true), (["api"], 30, false), (["db"], 3, false)] as [(Set<String>, Int, Bool)])
-  func `callers wait longer after a container's end where a successor is in sight`(successors: Set<String>, seconds: Int, waits: Bool) throws {
+  @Test(
+    arguments: [([], 2, true), ([], 3, false), (["api"], 29, true), (["api"], 30, false), (["db"], 3, false)]
+      as [(Set<String>, Int, Bool)])
+  func `callers wait longer after a container's end where a successor is in sight`(
+    successors: Set<String>, seconds: Int, waits: Bool
+  ) throws {
     var replacements = Replacements()
     replacements.note(try container(), of: "api", hasEnded: false, at: .zero)
     let end = Instant.zero + .seconds(100)
@@ -36,11 +40,15 @@ import Testing
     #expect(!replacements.has(7))
   }
 
-  @Test(arguments: [
-    (#", "Health": {"Status": "starting", "FailingStreak": 0}"#, nil), (#", "Health": {"Status": "unhealthy", "FailingStreak": 0}"#, nil),
-    (#", "Health": {"Status": "unhealthy", "FailingStreak": 3}"#, .unhealthy), (#", "Paused": true"#, .paused),
-  ] as [(String, EngineContainer.Condition?)])
-  func `a process that was healthy leaves service only by a failed probe or a pause`(state: String, expected: EngineContainer.Condition?) throws {
+  @Test(
+    arguments: [
+      (#", "Health": {"Status": "starting", "FailingStreak": 0}"#, nil),
+      (#", "Health": {"Status": "unhealthy", "FailingStreak": 0}"#, nil),
+      (#", "Health": {"Status": "unhealthy", "FailingStreak": 3}"#, .unhealthy), (#", "Paused": true"#, .paused),
+    ] as [(String, EngineContainer.Condition?)])
+  func `a process that was healthy leaves service only by a failed probe or a pause`(
+    state: String, expected: EngineContainer.Condition?
+  ) throws {
     #expect(try container(state: state).condition(wasHealthy: true) == expected)
     #expect(try container(state: state).condition(wasHealthy: false) != nil)
   }

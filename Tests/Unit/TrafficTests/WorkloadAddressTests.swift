@@ -83,8 +83,11 @@ import Testing
   }
 
   @Test(arguments: [(OtherPorts.named, true), (.addressed, true), (.guarded, false)])
-  func `a service's name leads to undeclared ports, also beside a Service that lists others`(kind: OtherPorts, isReached: Bool) throws {
-    let service = "{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 80, targetPort: 6000}]}}"
+  func `a service's name leads to undeclared ports, also beside a Service that lists others`(kind: OtherPorts, isReached: Bool)
+    throws
+  {
+    let service =
+      "{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 80, targetPort: 6000}]}}"
     for text in ["", service] {
       let snapshot = try compile([guarded("db", on: 2, kind)], text)
       let request = TCPRequest(host: Array("db".utf8), port: 9090, address: [])

@@ -193,8 +193,10 @@ extension Problem.Code {
         advice: "Let the firewall accept outgoing connections to 127.0.0.1. With firewalld, set `StrictForwardPorts=no`.")
     case .clientAddress:
       Entry(
-        .warning, "A firewall drops the connections that the node makes from a caller's address, so it makes them from its own.",
-        advice: "Calls work. If an application goes by its callers' addresses, let the firewall accept all packets of `lo` first.",
+        .warning,
+        "A firewall drops the connections that the node makes from a caller's address, so it makes them from its own.",
+        advice:
+          "Calls work. If an application goes by its callers' addresses, let the firewall accept all packets of `lo` first.",
         remedy: "if an application goes by its callers' addresses, let the firewall accept all packets of lo first")
     case .openPort:
       Entry(

@@ -28,7 +28,8 @@ final class ClusterCompiler: Sendable {
     let blocks = TrafficPolicyCompiler.blocks(input.rule, subset: subset, port: servicePort.number)
     let endpoints = EndpointCompiler(
       members: input.members, addresses: input.addresses, trustDomain: settings.trustDomain)
-    var members = port.map { endpoints.endpoints(of: entry, port: $0) } ?? endpoints.endpoints(of: entry, undeclaredPort: input.key.port)
+    var members =
+      port.map { endpoints.endpoints(of: entry, port: $0) } ?? endpoints.endpoints(of: entry, undeclaredPort: input.key.port)
     var clientLabels: [String: String] = input.client.labels
     let spansSites: Bool = members.contains { $0.site != nil }
     if spansSites || subset?.labels[RemoteSite.label] != nil {

@@ -96,7 +96,8 @@ struct ClusterPool {
   }
 
   func desired(
-    _ service: Int, port servicePort: Service.Port, _ subset: DestinationRule.Subset?, _ rule: DestinationRuleIndex.Merged?, _ client: ClientScope
+    _ service: Int, port servicePort: Service.Port, _ subset: DestinationRule.Subset?, _ rule: DestinationRuleIndex.Merged?,
+    _ client: ClientScope
   ) -> DesiredCluster {
     let entry = catalog.entries[service]
     let key = Key(

@@ -81,7 +81,9 @@ struct EndpointCompiler {
     return found.sorted { $0.endpoint.key < $1.endpoint.key }
   }
 
-  private static func endpoint(of record: WorkloadRecord, at place: Endpoint.Place, behind entry: ServiceCatalog.Entry) -> Labelled {
+  private static func endpoint(of record: WorkloadRecord, at place: Endpoint.Place, behind entry: ServiceCatalog.Entry)
+    -> Labelled
+  {
     var endpoint = Endpoint(place, weight: max(1, record.weight), health: record.health(inService: entry.service.name))
     if record.site == nil, entry.release?.side(of: record, behind: entry.service.name) == .canary { endpoint.side = .canary }
     return Labelled(endpoint: endpoint, labels: record.labels, site: record.site)

@@ -120,7 +120,9 @@ struct ServiceDefinitions {
 extension ServiceCatalog.Entry {
   /// A Service replaces the ports that its workloads declare. It keeps what their nodes know besides.
   fileprivate func taking(fromRegistrations implied: ServiceCatalog.Entry?) -> ServiceCatalog.Entry {
-    guard let implied = implied?.service, implied.hasOtherPorts || implied.isInReplacement, selectsWorkloads else { return self }
+    guard let implied = implied?.service, implied.hasOtherPorts || implied.isInReplacement, selectsWorkloads else {
+      return self
+    }
     var service = service
     service.hasOtherPorts = implied.hasOtherPorts
     service.isInReplacement = implied.isInReplacement

@@ -73,7 +73,9 @@ extension VirtualServiceIndex {
 
     /// The ports of a service that these rules are for, with port 80 where they match it and the service has none.
     func ports(of service: Service) -> [Service.Port] {
-      guard matchesRuledPort, !service.ports.contains(where: { $0.number == Self.ruledPort }) else { return service.routedPorts }
+      guard matchesRuledPort, !service.ports.contains(where: { $0.number == Self.ruledPort }) else {
+        return service.routedPorts
+      }
       return service.routedPorts + [Service.Port(number: Self.ruledPort, name: "http", protocol: .http)]
     }
 

@@ -33,7 +33,8 @@ struct WorkloadStore {
       }
       places = (record.isNodeGateway ? [] : record.ports).map(place)
       let hasOtherPorts = record.site == nil && OtherPorts.areReached(byLabels: record.labels)
-      otherPorts = hasOtherPorts ? place(WorkloadRecord.Port(name: "", servicePort: nil, port: OtherPorts.number, protocol: .auto)) : nil
+      otherPorts =
+        hasOtherPorts ? place(WorkloadRecord.Port(name: "", servicePort: nil, port: OtherPorts.number, protocol: .auto)) : nil
     }
   }
 

@@ -15,7 +15,9 @@ public enum OtherPorts: String, Sendable, Codable {
 
   public init?(labels: [String: String]) { self.init(rawValue: labels[Self.label] ?? "") }
 
-  public static func areReached(byLabels labels: [String: String]) -> Bool { (OtherPorts(labels: labels) ?? .guarded) != .guarded }
+  public static func areReached(byLabels labels: [String: String]) -> Bool {
+    (OtherPorts(labels: labels) ?? .guarded) != .guarded
+  }
 
   /// Splits a server name of the mesh port into its port, and the name that stands for the other ports of the same workload.
   public static func split(serverName: [UInt8]) -> (port: UInt16, name: [UInt8])? {

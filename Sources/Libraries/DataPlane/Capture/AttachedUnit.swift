@@ -122,7 +122,7 @@ public struct AttachedUnit: Hashable, Sendable {
     }
     var lines = Dictionary(uniqueKeysWithValues: dropIns.map { (Self.dropInPath(of: $0.key), $0.value) })
     lines[optionsFile.path] = [
-      OptionsFile.line("RUN_OPTIONS", run), OptionsFile.line("WITHDRAW_OPTIONS", options.withdraw), "MESH_GUARDED_PORTS=all",
+      OptionsFile.line("RUN_OPTIONS", run), OptionsFile.line("WITHDRAW_OPTIONS", options.withdraw), GuardedPorts.all.assignment,
     ]
     var files = lines.mapValues { ([header] + $0).joined(separator: "\n") + "\n" }
     files[Self.nameServicePath(beside: dropInPath)] = options.nameServiceSwitch

@@ -82,7 +82,9 @@ public struct HostRules: Sendable {
     let selection = workloads.filter(\.hasProcesses).map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
     let inbound = InboundRules(workloads.flatMap(\.inbound), v4: Self.inboundPort, v6: Self.inboundPort)
     let hooked = [
-      Chain("outbound", .redirect, workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
+      Chain(
+        "outbound", .redirect,
+        workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
       inbound.prerouting,
       Chain("strict", .input, inboundRefusals),
       Chain("replies", .reroute, inbound.output + markReplies + (workloads.isEmpty ? [] : [HoldRules.restoreMark])),

@@ -72,7 +72,9 @@ struct InboundRules: Sendable {
   }
 
   var prerouting: Chain {
-    Chain("inbound", .prerouting, InboundScope.endTimeWait(for: captured) + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy))
+    Chain(
+      "inbound", .prerouting,
+      InboundScope.endTimeWait(for: captured) + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy))
   }
 
   /// For the output hook: the kernel answers the original of a reinjected SYN with a reset from port 0.

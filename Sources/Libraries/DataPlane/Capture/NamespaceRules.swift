@@ -9,7 +9,9 @@ public struct NamespaceRules: Equatable, Sendable {
   private static let redirections: [(transport: String, match: String, ports: [UInt16])] = [
     ("udp", "udp dport 53", Port.names), ("tcp", "tcp dport 53", Port.longNames), ("tcp", Rule.newConnection, Port.calls),
   ]
-  private static let families: [(name: String, nfproto: String, loopback: String)] = [("ip", "ipv4", "127.0.0.1"), ("ip6", "ipv6", "::1")]
+  private static let families: [(name: String, nfproto: String, loopback: String)] = [
+    ("ip", "ipv4", "127.0.0.1"), ("ip6", "ipv6", "::1"),
+  ]
 
   private let exclusions: Exclusions
   private let inbound: InboundScope?

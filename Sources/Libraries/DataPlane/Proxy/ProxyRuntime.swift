@@ -74,7 +74,9 @@ public final class ProxyRuntime: Sendable {
   }
 
   /// Who listens at an undeclared port of this host.
-  public func owner(at address: SocketAddress) -> PortOwner { book.withLock { $0.serving }?.otherPorts.owner(at: address) ?? .nobody }
+  public func owner(at address: SocketAddress) -> PortOwner {
+    book.withLock { $0.serving }?.otherPorts.owner(at: address) ?? .nobody
+  }
 
   /// Makes every worker serve `state`: opens new listeners, closes those that are gone, swaps the snapshot.
   ///

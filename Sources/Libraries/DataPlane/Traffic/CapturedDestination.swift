@@ -19,7 +19,8 @@ public struct CapturedDestination: Sendable {
   ///   - text: the address in canonical text.
   ///   - owner: the key of the workload that listens there, where its node was asked.
   public init(
-    _ address: [UInt8], text: String, port: UInt16, owner: String? = nil, in names: NameTable, _ workloads: @autoclosure () -> WorkloadAddresses
+    _ address: [UInt8], text: String, port: UInt16, owner: String? = nil, in names: NameTable,
+    _ workloads: @autoclosure () -> WorkloadAddresses
   ) {
     request = TCPRequest(host: Array(text.utf8), port: port, address: address)
     if let endpoint = names.headlessEndpoint(at: address, port: port) {

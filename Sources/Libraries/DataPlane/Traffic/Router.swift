@@ -67,14 +67,17 @@ public enum Router {
   static func find(
     _ request: some RequestView, _ context: RequestContext, in table: RouteTable
   ) -> Found? {
-    if let port = table.index(ofPort: context.port), let found = find(request, context, in: table, onPort: port) { return found }
+    if let port = table.index(ofPort: context.port), let found = find(request, context, in: table, onPort: port) {
+      return found
+    }
     return findAmongOtherPorts(request, context, in: table)
   }
 
   @inline(never) private static func findAmongOtherPorts(
     _ request: some RequestView, _ context: RequestContext, in table: RouteTable
   ) -> Found? {
-    table.ports.first?.port == OtherPorts.number && table.fallback != .notFound ? find(request, context, in: table, onPort: 0) : nil
+    table.ports.first?.port == OtherPorts.number && table.fallback != .notFound
+      ? find(request, context, in: table, onPort: 0) : nil
   }
 
   @inline(__always) private static func find(

@@ -106,7 +106,9 @@ public final class WorkloadAddresses: Sendable {
       // A port of the service leads to another port of the workload, so its number does not mean the undeclared one.
       let isUndeclared = services.port == OtherPorts.number
       guard !isUndeclared || table.port(port)?.hosts[host] == nil, let cluster = services.ownCluster(of: host),
-        let endpoint = snapshot.clusters[cluster].endpoints.first(where: { $0.workload == workload && (isUndeclared || $0.port == port) })
+        let endpoint = snapshot.clusters[cluster].endpoints.first(where: {
+          $0.workload == workload && (isUndeclared || $0.port == port)
+        })
       else { return nil }
       return Match(
         host: host, servicePort: isUndeclared ? port : services.port, key: endpoint.key, isHealthy: endpoint.health == .healthy)

@@ -47,7 +47,8 @@ struct HealthProbe {
     for isSecure in [speaksTLS, !speaksTLS] where ContinuousClock.now < deadline {
       let url: HTTPURL
       do throws(NameError) {
-        url = try HTTPURL(parsing: "\(isSecure ? "https" : "http")://\(address)\(path.hasPrefix("/") ? "" : "/")\(HTTPURL.escaped(path))")
+        url = try HTTPURL(
+          parsing: "\(isSecure ? "https" : "http")://\(address)\(path.hasPrefix("/") ? "" : "/")\(HTTPURL.escaped(path))")
       } catch { return .unhealthy("cannot be asked: \(error)") }
       var (question, rules) = request(url)
       // As in Kubernetes, the certificate is not verified: it is rarely for an address.

@@ -4,7 +4,9 @@ import Networking
 enum ListenerProbe {
   /// Where the kernel does not tell, it connects instead.
   static func probe(_ address: SocketAddress, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
-    guard let ip = address.ip, let port = address.port else { return await ConnectProbe.probe(address, within: check.timeout, on: loop) }
+    guard let ip = address.ip, let port = address.port else {
+      return await ConnectProbe.probe(address, within: check.timeout, on: loop)
+    }
     let network = PrivateNetworks.at(ip)
     let table = network == nil ? ListenerTable.ofThisHost : network?.listeners
     guard let open = table?.entries(port: check.triesAllPorts ? 0 : port) else {

@@ -435,7 +435,8 @@ public actor LocalWorkloads {
     try await cluster.publish(
       workload: WorkloadRow(
         name: registration.name, namespace: registration.namespace, service: registration.service,
-        serviceAccount: registration.serviceAccount, labels: entry.labels, address: registration.address, ports: registration.ports,
+        serviceAccount: registration.serviceAccount, labels: entry.labels, address: registration.address,
+        ports: registration.ports,
         locality: registration.locality ?? cluster.local.locality, weight: registration.weight, health: entry.health,
         isGateway: registration.isGateway, createdAtMilliseconds: entry.createdAt))
   }

@@ -49,7 +49,9 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
         running.flatMap(\.settings.inboundPorts)
         + served.listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
       let ports = record.ports.filter { !taken.contains($0) }
-      func isClosed(_ port: UInt16) -> Bool { record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: port) }
+      func isClosed(_ port: UInt16) -> Bool {
+        record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: port)
+      }
       let closed = ports.filter(isClosed)
       let group = record.guardedGroup.flatMap { $0.id != nil && isClosed(OtherPorts.number) ? $0 : nil }
       let exclusions = try? Exclusions(outbound: [], inbound: record.excluded)

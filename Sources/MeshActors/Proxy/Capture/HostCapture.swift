@@ -68,7 +68,8 @@ public actor HostCapture {
         return listeners.filter { $0.error == nil && $0.listener.kind == kind }.map(\.listener.address)
       }
       let demand = local.access.mutualTLS
-      return CapturedWorkload(own, outboundPort: port, isStrict: demand.isStrict, exceptions: demand.exceptions, egressListeners: egress)
+      return CapturedWorkload(
+        own, outboundPort: port, isStrict: demand.isStrict, exceptions: demand.exceptions, egressListeners: egress)
     }
     listenerErrors = [:]
     for status in listeners where status.error != nil && status.listener.address.ip?.isLoopback == true {

@@ -30,7 +30,8 @@ final class CapturedContainer {
     follower = try FollowerLink()
     container = try Container(joining: process)
     let address = try given.address.map(Command.applicationAddress) ?? container.address
-    var otherPorts = if let follower { follower.order.guardedPorts } else { OtherPorts?(given.ports.isEmpty ? .guarded : .named) }
+    var otherPorts =
+      if let follower { follower.order.guardedPorts } else { OtherPorts?(given.ports.isEmpty ? .guarded : .named) }
     // Its published ports arrive by loopback.
     if isRootless { otherPorts = nil }
     if otherPorts != nil, address.isLoopback { otherPorts = .guarded }
@@ -79,12 +80,16 @@ final class CapturedContainer {
     let deadline = ContinuousClock.now + Self.lingerTimeout
     // The engine gives its addresses to other containers.
     connection.request.container?.addresses = []
-    while let node = connection.descriptor, let link = follower.descriptor, follower.order.awaitsSuccessor == true, .now < deadline {
+    while let node = connection.descriptor, let link = follower.descriptor, follower.order.awaitsSuccessor == true,
+      .now < deadline
+    {
       connection.request.container?.formerAddresses = follower.order.formerAddresses ?? []
       tellNode(connection)
       if !follower.report.isWithdrawn { follower.withdraw(connection) }
       Signals.wait(on: [node, link], timeout: .seconds(1))
-      guard Signals.pending().allSatisfy({ ![SIGTERM, SIGINT, SIGHUP].contains($0) }), (try? connection.events()) != nil else { return }
+      guard Signals.pending().allSatisfy({ ![SIGTERM, SIGINT, SIGHUP].contains($0) }), (try? connection.events()) != nil else {
+        return
+      }
       follower.readOrder()
     }
   }

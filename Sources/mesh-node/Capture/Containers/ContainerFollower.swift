@@ -167,7 +167,8 @@ final class ContainerFollower {
       followed[process] = nil
     }
     for one in followed.values { departures.note(one.container, isStopping: one.isStopping) }
-    neighbours = addresses.neighbours(among: followed.values.filter { $0.report.isRegistered && !$0.isStopping }.map(\.container), plan)
+    neighbours = addresses.neighbours(
+      among: followed.values.filter { $0.report.isRegistered && !$0.isStopping }.map(\.container), plan)
   }
 
   private func updateDepartures() {

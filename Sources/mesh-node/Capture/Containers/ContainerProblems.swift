@@ -15,7 +15,8 @@ struct ContainerProblems {
 
   func blocked(_ container: EngineContainer) -> Problem {
     let service = ComposeProject.service(of: container)
-    let wayOut = plan.isOfProject ? ", or leave it outside the mesh: mesh-node attach \(plan.selector.option) --except \(service)" : ""
+    let wayOut =
+      plan.isOfProject ? ", or leave it outside the mesh: mesh-node attach \(plan.selector.option) --except \(service)" : ""
     return Problem(
       .captureBlocked, RedirectProbe.finding(about: [.loopback], in: "the container \(container.name)"),
       remedy: "let it accept all packets of lo\(wayOut)")

@@ -29,7 +29,8 @@ struct ProjectAddresses {
 
   private mutating func look(_ plan: ContainerPlan) {
     if let all = try? plan.client.call(AdminAPI.services, timeout: .seconds(1)) {
-      let own = all.filter { $0.namespace == plan.namespace }.compactMap { service in service.address.map { (service.name, $0) } }
+      let own = all.filter { $0.namespace == plan.namespace }.compactMap { service in service.address.map { (service.name, $0) }
+      }
       addresses = Dictionary(own) { first, _ in first }
     }
     interval = wanted.isSubset(of: addresses.keys) ? Self.intervals.upperBound : min(interval * 2, Self.intervals.upperBound)

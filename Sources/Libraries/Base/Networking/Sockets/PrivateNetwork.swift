@@ -148,7 +148,9 @@ public final class PrivateNetwork: Sendable {
   private func address(ofPort port: UInt16, for client: IPAddress?) -> IPAddress {
     guard let container, !application.isLoopback else { return application }
     let own = container.own
-    guard own.count > 1, let open = listeners?.entries(port: port) else { return own.contains(application) ? application : own.first ?? application }
+    guard own.count > 1, let open = listeners?.entries(port: port) else {
+      return own.contains(application) ? application : own.first ?? application
+    }
     return container.address(among: open, for: client, usual: application) ?? application
   }
 

@@ -4,7 +4,9 @@ import Glibc
 public struct EngineContainer: Sendable, Codable {
   /// An entry of `GET /containers/json`.
   public struct Summary: Decodable {
-    private enum CodingKeys: String, CodingKey { case id = "Id", names = "Names", labels = "Labels", network = "NetworkSettings" }
+    private enum CodingKeys: String, CodingKey {
+      case id = "Id", names = "Names", labels = "Labels", network = "NetworkSettings"
+    }
 
     public let id: String
     public let labels: [String: String]?
@@ -42,7 +44,9 @@ public struct EngineContainer: Sendable, Codable {
   }
 
   fileprivate struct State: Decodable {
-    private enum CodingKeys: String, CodingKey { case process = "Pid", health = "Health", isPaused = "Paused", status = "Status" }
+    private enum CodingKeys: String, CodingKey {
+      case process = "Pid", health = "Health", isPaused = "Paused", status = "Status"
+    }
 
     struct Health: Decodable {
       private enum CodingKeys: String, CodingKey { case status = "Status", failingStreak = "FailingStreak" }
@@ -233,7 +237,8 @@ public struct EngineContainer: Sendable, Codable {
   public func among(_ others: [EngineContainer]) -> EngineContainer {
     var container = self
     container.extras.hasRivalName = ServiceName.hasRival(name, among: others.map(\.name))
-    container.extras.hasRivalService = ServiceName.hasRival(ComposeProject.service(of: self), among: others.map(ComposeProject.service))
+    container.extras.hasRivalService = ServiceName.hasRival(
+      ComposeProject.service(of: self), among: others.map(ComposeProject.service))
     return container
   }
 

@@ -23,7 +23,8 @@ public struct Replacements: Sendable {
 
   public mutating func note(_ container: EngineContainer, of service: String, hasEnded: Bool, at now: Instant) {
     guard let process = container.process else { return }
-    var departure = departures[process] ?? Departure(service: service, name: container.name, addresses: container.extras.addresses)
+    var departure =
+      departures[process] ?? Departure(service: service, name: container.name, addresses: container.extras.addresses)
     if hasEnded, departure.ended == nil { departure.ended = now }
     departures[process] = departure
   }

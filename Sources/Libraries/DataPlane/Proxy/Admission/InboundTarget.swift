@@ -155,8 +155,9 @@ struct InboundTargets: Sendable {
   /// A port that the workload was not registered with is one of its ports all the same.
   func port(_ port: UInt16, ofLocal index: Int, at address: String) -> InboundTarget {
     for target in byWorkload[index] where target.port == port { return target }
-    return otherPort(port, ofLocal: index) ?? InboundTarget(
-      localWorkload: index, port: port, service: nil, protocol: .auto, declared: .auto,
-      endpoint: UpstreamKey.endpoint(address, port), isLegacyHTTP: isLegacyHTTP(ofLocal: index))
+    return otherPort(port, ofLocal: index)
+      ?? InboundTarget(
+        localWorkload: index, port: port, service: nil, protocol: .auto, declared: .auto,
+        endpoint: UpstreamKey.endpoint(address, port), isLegacyHTTP: isLegacyHTTP(ofLocal: index))
   }
 }

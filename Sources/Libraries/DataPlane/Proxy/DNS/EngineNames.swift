@@ -17,7 +17,8 @@ struct EngineNames {
 
   /// Nil where the mesh's answer holds without asking.
   init?(about name: String, in network: PrivateNetwork?, _ worker: Worker, askedOf server: () -> SocketAddress?) {
-    guard let network, !name.contains("."), let server = server(), server.ip?.isLoopback == true, server.port == NameForwarder.port
+    guard let network, !name.contains("."), let server = server(), server.ip?.isLoopback == true,
+      server.port == NameForwarder.port
     else { return nil }
     self.network = network
     self.server = server
@@ -28,7 +29,8 @@ struct EngineNames {
   ///   - service: the mesh's name for what was asked for.
   ///   - workload: the `WorkloadFacts.key` of the container that asks.
   ///   - then: gets the engine's server where that has to answer.
-  func decide(_ question: DNSQuestion, meaning service: String, for workload: String, then: @escaping (SocketAddress?) -> Void) {
+  func decide(_ question: DNSQuestion, meaning service: String, for workload: String, then: @escaping (SocketAddress?) -> Void)
+  {
     // Whatever was asked for: the mesh's IPv6 address must not stand beside another container's IPv4 address.
     let kind: DNSRecord.Kind = network.application.isV6 ? .aaaa : .a
     let query = question.query(for: question.name, kind)

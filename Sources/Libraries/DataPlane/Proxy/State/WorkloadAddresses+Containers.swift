@@ -19,7 +19,9 @@ extension LocalWorkload {
 
   /// The service that a container of a project means by one of Compose's other names for it. As in the engine, the name does not
   /// count where the service runs on this host, in networks that this container is not in.
-  public func service(aliased name: String, in snapshot: MeshSnapshot, _ addresses: @autoclosure () -> WorkloadAddresses) -> String? {
+  public func service(aliased name: String, in snapshot: MeshSnapshot, _ addresses: @autoclosure () -> WorkloadAddresses)
+    -> String?
+  {
     guard let own = containerNetwork?.container, own.isOfProject else { return nil }
     let namespace = snapshot.workloads[workload].namespace
     guard let service = addresses().service(aliased: name, in: namespace) else { return nil }

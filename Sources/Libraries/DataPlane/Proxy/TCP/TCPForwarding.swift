@@ -231,7 +231,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       return connect(EndpointAddress(mesh.address, mesh.port))
     }
     guard found.isLocal else { return connectOutside() }
-    guard let target = state.target(of: found, for: cluster.service, latest: worker.state) else { return connectFailed(.refused) }
+    guard let target = state.target(of: found, for: cluster.service, latest: worker.state) else {
+      return connectFailed(.refused)
+    }
     if enter(target) { connectToApplication() }
   }
 

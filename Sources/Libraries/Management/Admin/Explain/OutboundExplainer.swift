@@ -86,7 +86,8 @@ struct OutboundExplainer {
     }
     if IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container != nil, called.address.isEmpty, !host.contains(".") {
       explanation.add(
-        address: "Docker answers instead if it knows \(host) as the caller itself, or as another container; then explain that address")
+        address:
+          "Docker answers instead if it knows \(host) as the caller itself, or as another container; then explain that address")
     }
     target.passedTo = .ip(address, port: called.port)
     return explanation

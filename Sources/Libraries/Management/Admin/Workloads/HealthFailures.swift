@@ -23,7 +23,9 @@ struct HealthFailures {
   func notes() async -> [String] {
     // The image of a project's worker exposes its server's port. If somebody calls that, `top` says so.
     let ofProjects = await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key))
-    return await explained().filter { $0.isFirst && !ofProjects.contains($0.key) }.map { "workload \($0.key) is starting: \($0.text)" }
+    return await explained().filter { $0.isFirst && !ofProjects.contains($0.key) }.map {
+      "workload \($0.key) is starting: \($0.text)"
+    }
   }
 
   /// Asks the nodes of the workloads that are not healthy. One that does not answer soon adds no reason.

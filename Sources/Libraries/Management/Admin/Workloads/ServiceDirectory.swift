@@ -59,7 +59,8 @@ struct ServiceDirectory {
         list.append(
           EndpointInfo(
             workload: facts?.name ?? "-", version: facts?.version ?? "-", node: facts?.shownNode ?? "-",
-            address: declared.isEmpty ? endpoint.address : AddressForm.hostPort(endpoint.address, endpoint.port), health: endpoint.health.rawValue,
+            address: declared.isEmpty ? endpoint.address : AddressForm.hostPort(endpoint.address, endpoint.port),
+            health: endpoint.health.rawValue,
             locality: endpoint.locality.description))
       }
     }

@@ -111,7 +111,8 @@ struct CapturedOutbound {
   {
     guard let names = names(of: caller) else { return nil }
     let found = CapturedDestination(
-      address.bytes, text: address.description, port: port, owner: owner.workload, in: names, worker.state.workloadAddresses.value)
+      address.bytes, text: address.description, port: port, owner: owner.workload, in: names,
+      worker.state.workloadAddresses.value)
     caller.pinnedEndpoint = found.pinnedEndpoint
     caller.callsWorkload = found.callsWorkload
     caller.routesByAuthority = found.routesByAuthority

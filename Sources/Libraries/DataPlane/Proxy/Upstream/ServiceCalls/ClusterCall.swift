@@ -127,7 +127,9 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: worker.loop.now, random: &worker.random),
       !tried.contains(ticket.key), var endpoint = worker.clusterManager.endpoint(of: ticket, in: cluster, of: state.snapshot)
     else { return end(lastError ?? .noHealthyUpstream) }
-    if endpoint.isForOtherPorts { endpoint = endpoint.at(source.caller?.destination?.port ?? self.request.port ?? 80, isTunnel: false) }
+    if endpoint.isForOtherPorts {
+      endpoint = endpoint.at(source.caller?.destination?.port ?? self.request.port ?? 80, isTunnel: false)
+    }
     guard clusterState.load.beginRequest(target.connectionPool) else { return end(.overflow) }
     clusterState.balancer.started(ticket)
     self.ticket = ticket
