@@ -46,7 +46,7 @@ struct HoldRules: Sendable {
     let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.direct.rawValue)"
     // An untracked SYN is an inbound one that is being reinjected.
     let isHeld =
-      "tcp flags & (syn | ack) == syn \(family) daddr != { \(direct.joined(separator: ", ")) } "
+      "\(Rule.newConnection) \(family) daddr != { \(direct.joined(separator: ", ")) } "
       + "meta mark != \(decided) ct state != untracked"
     let selection = groups.map { "\($0.match) goto \($0.chain)" }
     let own = groups.map { group in

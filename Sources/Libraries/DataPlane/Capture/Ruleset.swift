@@ -81,7 +81,7 @@ enum Rule {
   static let acceptLoopback = ["ip daddr 127.0.0.0/8 accept", "ip6 daddr ::1 accept"]
   static let dns = "meta l4proto { tcp, udp } th dport 53"
   /// Connection tracking that has just been turned on takes open connections for new ones. They must not be redirected.
-  static let newConnection = "tcp flags syn"
+  static let newConnection = "tcp flags & (syn | ack) == syn"
   static let reset = "reject with tcp reset"
 
   static func acceptOutbound(_ exclusions: Exclusions, in family: PacketTable.Family = .inet) -> [String] {

@@ -39,7 +39,7 @@ public struct ContainerGuard: Sendable {
     let redirected = Rule.set(PrivateNetwork.Port.calls + PrivateNetwork.Port.longNames)
     var outbound = ["meta mark \(PrivateNetwork.mark) accept", HoldRules.acceptDirect, "fib daddr type local accept"]
     outbound.append("ct status dnat meta l4proto tcp ct reply proto-src \(redirected) accept")
-    outbound += Rule.acceptOutbound(exclusions) + ["tcp flags & (syn | ack) == syn drop"]
+    outbound += Rule.acceptOutbound(exclusions) + ["\(Rule.newConnection) drop"]
     return PacketTable(
       name: tableName, isOwned: false,
       chains: [
