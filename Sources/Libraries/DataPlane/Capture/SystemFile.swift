@@ -29,7 +29,7 @@ enum SystemFile {
   static func names(in directory: String) -> [String] {
     var found = glob_t()
     defer { globfree(&found) }
-    guard glob("\(directory)/*", 0, nil, &found) == 0 else { return [] }
+    guard glob("\(directory)/*", GLOB_NOESCAPE, nil, &found) == 0 else { return [] }
     return (0..<Int(found.gl_pathc)).compactMap { index in
       found.gl_pathv[index].map { String(cString: $0 + directory.utf8.count + 1) }
     }
