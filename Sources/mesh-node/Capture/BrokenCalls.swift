@@ -1,5 +1,6 @@
 import Admin
 import Capture
+import MeshObjects
 import Networking
 
 /// The calls of the last minutes that depend on workloads which are about to be detached.
@@ -24,7 +25,13 @@ struct BrokenCalls {
       peers[[service.namespace, service.name], default: []].formUnion(sockets.map(\.remote))
     }
     byAddress = Set(edges.filter { $0.goesByAddress(peers[[$0.sourceNamespace, $0.source]] ?? [], among: services) })
-    guarded = Set(((try? client?.guards()) ?? []).map(\.namespace))
+    let idle = (try? client?.call(AdminAPI.liftObstacles))?.staying ?? []
+    let guards = ((try? client?.guards()) ?? []).filter { one in
+      !idle.contains {
+        $0.namespace == one.namespace && $0.name == one.name && one.kind == ObjectKind.authorizationPolicy.rawValue
+      }
+    }
+    guarded = Set(guards.map(\.namespace))
   }
 
   /// True for a service that was called and has called nobody.
@@ -65,9 +72,10 @@ extension EdgeTraffic {
   fileprivate func goesByAddress(_ peers: Set<SocketAddress>, among services: [ServiceInfo]) -> Bool {
     let named = services.filter { ($0.namespace, $0.name) == called }
     let virtual = Set(named.compactMap { $0.address.flatMap { IPAddress($0) } })
-    if peers.contains(where: { $0.ip.map(virtual.contains) == true }) { return false }
-    let endpoints = named.flatMap(\.endpoints).compactMap { try? SocketAddress(parsing: $0.address) }
-    return caller == called || !peers.isDisjoint(with: endpoints)
+    // By port, as the server that the caller has chosen may be detached already, and a further name has its own address.
+    let ports = Set(named.flatMap(\.endpoints).compactMap { try? SocketAddress(parsing: $0.address).port })
+    let addresses = peers.filter { $0.port.map(ports.contains) == true || $0.ip.map(virtual.contains) == true }.compactMap(\.ip)
+    return !addresses.contains(where: \.isVirtual) && (caller == called || !addresses.isEmpty)
   }
 }
 

@@ -149,8 +149,8 @@ struct UnitAttacher {
 }
 
 extension IPAddress {
+  var isVirtual: Bool { AddressBlock.virtual.contains { $0.contains(bytes) } }
+
   /// What a name means without the mesh.
-  static func siteAddresses(of name: String) -> [IPAddress] {
-    ((try? lookUp(name)) ?? []).filter { address in !AddressBlock.virtual.contains { $0.contains(address.bytes) } }
-  }
+  static func siteAddresses(of name: String) -> [IPAddress] { ((try? lookUp(name)) ?? []).filter { !$0.isVirtual } }
 }
