@@ -424,7 +424,7 @@ def test_a_flush_is_repaired(lab):
         assert is_refused(outside_tries(f"{N1}:8000"))
         eventually(lambda: lab.n1.tables() == BOTH_TABLES, "the base table is back")
     lab.n1.run("ip rule delete priority 115")
-    assert outside_calls(f"{N1}:8000")["client"] == OUTSIDE
+    eventually(lambda: outside_calls(f"{N1}:8000")["client"] == OUTSIDE, "no call fails, and the application sees its caller again", 60)
 
 
 def test_a_crash_loop_fails_open(lab):

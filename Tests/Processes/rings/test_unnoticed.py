@@ -63,7 +63,7 @@ def test_a_port_that_opens_later_is_guarded_and_reached(lab):
             assert is_refused(outside_tries(f"{N2}:41000"))
             for host in (N2, "api"):
                 assert web_calls(lab, f"{host}:41000") == {"name": "later", "client": N1, "identity": "web"}
-            assert "mutual TLS" in lab.n1.text(f"mesh-node explain --from web http://{N2}:41000/")
+            assert "forwarded to default/api-v1" in lab.n1.text(f"mesh-node explain --from web http://{N2}:41000/")
             lab.n2.run("systemctl stop mesh-node")
             assert is_refused(outside_tries(f"{N2}:41000"))
             lab.n2.run("systemctl start mesh-node")

@@ -5,7 +5,7 @@ import Testing
 
 /// Containers that listen although their engine does not call them healthy.
 @Suite struct LastResortTests {
-  private func healthy(beside other: Endpoint.Health, _ text: String = "") throws -> [String] {
+  private func healthy(beside other: EndpointHealth, _ text: String = "") throws -> [String] {
     var replicas = [try Fixture.workload("db", "v1"), try Fixture.workload("db", "v2")]
     replicas[0].health = .unhealthy
     replicas[0].labels[ContainerLabels.lastResort] = "true"

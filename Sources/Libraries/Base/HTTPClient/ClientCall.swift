@@ -172,7 +172,10 @@ final class ClientCall: EventHandler {
           if let answer { return take(answer) }
           write(connection)
         case .endOfStream: return settle(.success(try exchange.finish()))
-        case .failed(let code): return fail(connection.session?.failure?.description ?? SystemError.text(code))
+        case .failed(let code):
+          // Python's servers end such a body without closing TLS.
+          if rules.cutsBody, let answer = try? exchange.finish() { return settle(.success(answer)) }
+          return fail(connection.session?.failure?.description ?? SystemError.text(code))
         }
       } catch { return fail(error.reason) }
     }

@@ -45,7 +45,7 @@ extension HTTPClient {
   public struct Rules: Sendable {
     /// Bytes of the answer's body.
     public var bodyBytesMax = 1 << 20
-    /// A longer body ends there; otherwise it is an error.
+    /// A longer body ends there, and one without a length may be cut; otherwise both are errors.
     public var cutsBody = false
     /// Redirects that are followed, for GET and HEAD; with 0, they are answers like others.
     public var redirectsMax = 0

@@ -7,24 +7,29 @@ import Networking
 /// The output hook sees such a packet with a loopback destination, but with the interface of its original route: neither the rule that
 /// allows the original destination nor the usual one for `lo` matches it.
 public struct RedirectProbe: Sendable {
-  /// On a host these are for documentation (RFC 5737, RFC 3849), or virtual where there is no default route. No packet goes there.
+  /// Addresses for documentation (RFC 5737, RFC 3849), to which no packet goes. Two, since a lab may have one of them on an interface
+  /// with rules of its own. Without a default route, a virtual address is tried.
   public static let ofHost: RedirectProbe = .init(
-    destinations: ["203.0.113.254", "240.240.255.254", "2001:db8:ffff::fffe"].compactMap { IPAddress($0) })
+    choices: [["203.0.113.254", "198.51.100.254", "2001:db8:ffff::fffe"], ["240.240.255.254"]].map {
+      $0.compactMap { IPAddress($0) }
+    })
   /// A container's firewall sees the destinations of calls as they were sent, so only that by way of `lo` is tried.
-  public static let ofContainer: RedirectProbe = .init(destinations: [.v4(0x7F00_00FE)])
+  public static let ofContainer: RedirectProbe = .init(choices: [[.v4(0x7F00_00FE)]])
 
   private static let mark: UInt32 = 0x6D65_7310
   /// For a NAT chain, which keeps the port.
   static let rule: String = "meta mark \(mark) meta l4proto tcp redirect"
 
-  /// Of each family, the first that has a route is tried.
-  private let destinations: [IPAddress]
+  /// For each family, the first list that has a destination with a route is tried.
+  private let choices: [[IPAddress]]
 
   /// The loopback addresses at which captured calls do not arrive, in a network whose rules of capture are loaded.
   public func blockedAddresses() -> [IPAddress] {
     [IPAddress.loopback, .v6(high: 0, low: 1)].filter { loopback in
-      let routed = destinations.first { $0.isV6 == loopback.isV6 && (try? Socket.datagrams(to: .ip($0, port: 1))) != nil }
-      return routed.map { Self.isBlocked($0, redirectedTo: loopback) } == true
+      let routed = choices.lazy.map { destinations in
+        destinations.filter { $0.isV6 == loopback.isV6 && (try? Socket.datagrams(to: .ip($0, port: 1))) != nil }
+      }
+      return routed.first { !$0.isEmpty }?.allSatisfy { Self.isBlocked($0, redirectedTo: loopback) } == true
     }
   }
 

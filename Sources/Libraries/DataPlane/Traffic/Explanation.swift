@@ -305,7 +305,8 @@ extension Explanation.ClusterView {
           snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0] : nil
         }
         return Explanation.EndpointView(
-          address: AddressForm.hostPort(endpoint.address, endpoint.port), workload: facts.map { "\($0.namespace)/\($0.name)" },
+          address: endpoint.isForOtherPorts ? endpoint.address : AddressForm.hostPort(endpoint.address, endpoint.port),
+          workload: facts.map { "\($0.namespace)/\($0.name)" },
           node: facts?.shownNode, locality: endpoint.locality.description, priority: endpoint.priority,
           weight: endpoint.weight, health: endpoint.health,
           isEligible: endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable,
