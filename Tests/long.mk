@@ -24,11 +24,11 @@ http2-peers: $(BUILT) ## HTTP/2 of Go, Node.js, Java, nginx, grpcio and httpx: d
 kubernetes: $(BUILT) ## kubectl, Helm, the Python client, Traefik and a canary controller against three nodes
 	$(call rings,kubernetes)
 
-capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
-	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,capture$(if $(FULL),_full))
+capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers, other firewalls and Galera (root)
+	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,$(if $(FULL),capture_full foreign_rules galera,capture))
 
-compose: $(BUILT) ## a Compose project without and with the mesh, on two hosts; also Traefik, podman and Nomad (root)
-	$(call rings,compose engines --whole)
+compose: $(BUILT) ## a Compose project without and with the mesh, on two hosts; projects of many shapes; Traefik, podman and Nomad (root)
+	$(call rings,compose projects engines --whole)
 
 shop: $(BUILT) ## a shop of Debian's packages without and with the mesh: what differs, default deny, reboots (root)
 	$(call rings,shop --whole)

@@ -59,7 +59,16 @@ cp --remove-destination /etc/resolv.conf /etc/hosts etc
 mount -t proc proc proc; mount --rbind /dev dev
 printf '#!/bin/sh\nexit 101\n' | install /dev/stdin usr/sbin/policy-rc.d
 add() { chroot . apt-get install -y -qq --no-install-recommends -o DPkg::Options::=--force-unsafe-io "$@"; }
-add "$@" || { chroot . apt-get update -qq; add "$@"; }
+stable=() testing=()
+for package; do if [[ $package == */testing ]]; then testing+=("$package"); else stable+=("$package"); fi; done
+add "${stable[@]}" || { chroot . apt-get update -qq; add "${stable[@]}"; }
+if [ ${#testing[@]} != 0 ]; then
+  awk '$1 == "deb" { print $1, $2, "testing main"; exit }' etc/apt/sources.list >etc/apt/sources.list.d/testing.list
+  # The image uses the machine's way to the mirrors, so it needs the machine's settings for that way.
+  apt-config dump Acquire::Check-Valid-Until Acquire::http::Proxy >etc/apt/apt.conf.d/machine
+  chroot . apt-get update -qq --error-on=any
+  add --target-release testing "${testing[@]}"
+fi
 rm -f usr/sbin/policy-rc.d var/cache/apt/archives/*.deb
 """
 
@@ -78,7 +87,10 @@ def image_with(packages, base=IMAGE):
 
 
 def prepare(packages=(), base=IMAGE):
-    """Makes the image with these further packages unless it is there. Returns why no host can run on this machine, or None."""
+    """Makes the image with these further packages unless it is there. Returns why no host can run on this machine, or None.
+
+    NAME/testing is a package of Debian testing, which brings the libraries that it needs from there.
+    """
     if os.geteuid() != 0:
         return "hosts in namespaces need root"
     if not control_group() or not os.access(control_group(), os.W_OK):

@@ -17,6 +17,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 
+import compose_hosts
 import debian
 import earlier
 import kubernetes_tools
@@ -123,8 +124,16 @@ def debian_image(packages: Sequence[str] = (), base: str = debian.IMAGE) -> str:
     return debian.image_with(packages, base)
 
 
+def docker(version: int = 28, packages: Sequence[str] = ()) -> compose_hosts.Engine:
+    """Docker 26 comes with Debian's Compose 2. Docker 28 gets Compose 5, and keeps its containers through the restarts that it needs."""
+    if version == 26:
+        return compose_hosts.Engine(debian_image((*compose_hosts.PACKAGES[version], *packages), debian.IMAGE_13))
+    compose = conda_environment("docker-compose", "docker-compose=5") / "bin/docker-compose"
+    return compose_hosts.Engine(debian_image((*compose_hosts.PACKAGES[version], *packages), debian.IMAGE_13), compose, {"live-restore": True})
+
+
 if __name__ == "__main__":
-    for download in (xds_packages, kubernetes_clients, functools.partial(debian_image, shop.CORE)):
+    for download in (xds_packages, kubernetes_clients, functools.partial(debian_image, shop.CORE), docker):
         # The ring tries again, and reports the reason.
-        with contextlib.suppress(pytest.skip.Exception):
+        with contextlib.suppress(pytest.skip.Exception, subprocess.CalledProcessError):
             download()

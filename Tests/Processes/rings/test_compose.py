@@ -1,6 +1,7 @@
 """A Compose project on a real Docker, without and with the mesh: what it reaches, default deny, updates and the way back.
 
 --whole adds the same project on a second host, a restart of dockerd and a reboot. --timed adds the figures, and a hundred first calls.
+--docker=26 takes Debian 13's Docker and Compose.
 """
 
 import collections
@@ -12,24 +13,25 @@ import threading
 import time
 import urllib.request
 
-import debian
 import needs
 import pytest
-from capture_lab import CURL, obstacle
-from compose_hosts import DAEMON, PACKAGES, ComposeHosts
+from capture_lab import CURL, PROGRAMS, obstacle, shell
+from compose_hosts import DAEMON, ComposeHosts
 from mesh import eventually
 from objects import document
-from shop import OUTSIDE
+from shop import OUTSIDE, SITE
 
 pytestmark = pytest.mark.step
 SERVICES = ("api", "api", "db", "web")
 MIGRATION = "run --rm --no-deps api redis-cli -h db ping"
+WITH_HOST_GATEWAY = "docker run --rm --add-host host.docker.internal:host-gateway -v /usr:/usr:ro base true"
+DEFAULT_RUNTIME = "docker info -f '{{.DefaultRuntime}}'"
 
 
 @pytest.fixture(scope="module")
 def site(request, mesh_node):
     needs.skip_if(obstacle())
-    with ComposeHosts(mesh_node, needs.debian_image(PACKAGES, debian.IMAGE_13), request.config.getoption("--whole")) as site:
+    with ComposeHosts(mesh_node, needs.docker(request.config.getoption("--docker")), request.config.getoption("--whole")) as site:
         try:
             site.open()
         except Exception as error:
@@ -77,6 +79,31 @@ def browsing(host, port=8080):
     assert not [result for result in results if result.startswith("failed")], collections.Counter(results)
 
 
+def test_the_engine_has_the_chosen_version(site, pytestconfig):
+    """Debian testing may move on to a later Docker. The build of Compose 5 does not know its version, and is the only Compose of its hosts."""
+    major = site.front.engine_version()[0]
+    assert major == 26 if pytestconfig.getoption("--docker") == 26 else major >= 28
+
+
+def test_a_container_outside_the_mesh_calls_an_attached_unit_of_its_host(site):
+    """Since 28.2, Docker drops packets for a container that do not come from its bridge, and so the answers to the node."""
+    host = site.front
+    host.copy(PROGRAMS / "app.py", "/opt/app.py")
+    host.add_service("notes", 8100)
+    host.run("docker run -d --name visitor -v /usr:/usr:ro base sleep infinity")
+    call, visitor = f"docker exec visitor {CURL} {host.address}:8100", host.address_of("visitor", "bridge")
+    assert host.json(call)["client"] == visitor
+    host.run("mesh-node attach notes --service-account notes --port 8100 --now")
+    host.await_service("notes")
+    clients = {host.json(call)["client"] for _ in range(3)}
+    if host.engine_version() >= (28, 2):
+        eventually(lambda: "client_address" in host.problems(), "top says that the node uses its own address", 60)
+    else:
+        assert clients == {visitor} and "client_address" not in host.problems()
+    assert json.loads(shell(f"{CURL} {host.address}:8100").stdout)["client"] == SITE, "other clients keep their addresses"
+    host.run("docker rm -f visitor; mesh-node detach notes; systemctl stop notes")
+
+
 def test_attaching_opens_no_way_that_was_closed(site):
     host = site.front
     host.compose("shop", "up -d --wait")
@@ -106,13 +133,17 @@ def test_a_name_keeps_its_container_where_the_mesh_has_another_of_that_name(site
     host.refuses("mesh-node attach --compose blog --namespace shop", "--join")
 
 
-def test_a_port_that_opens_later_is_captured_and_a_service_can_be_left_out(site):
+def test_a_port_is_guarded_as_it_opens_and_a_service_can_be_left_out(site):
     host = site.front
-    host.run("mesh-node attach --compose blog; docker exec -d blog-db-1 busybox httpd -f -p 7000")
-    eventually(lambda: "7000" in host.text("mesh-node workloads -n blog"), "the port is known", 120)
+    host.run("mesh-node attach --compose blog")
     host.apply(document("PeerAuthentication", "default", {"mtls": {"mode": "STRICT"}}, "blog"))
-    eventually(lambda: host.reach("blog-api-1", late="db:7000")["late"].startswith("HTTP/1.1 404"), "the mesh reaches it", 60)
-    assert not host.succeeds(f"curl -sm 60 {host.address_of('blog-db-1', 'blog_back')}:7000")
+    address = host.address_of("blog-db-1", "blog_back")
+    # It listens before it goes into the background.
+    host.run("docker exec blog-db-1 busybox httpd -p 7000")
+    assert not host.succeeds(f"curl -sm 60 {address}:7000")
+    answers = host.reach("blog-api-1", name="db:7000", address=f"{address}:7000")
+    assert all(answer.endswith("404 Not Found") for answer in answers.values()), answers
+    assert "7000" not in host.text("mesh-node workloads -n blog")
     host.run("mesh-node policy lift -n blog; mesh-node attach --compose blog --except db")
     assert host.reach("blog-api-1", db="db:6379") == {"db": "+PONG"}
     host.compose("blog", "down")
@@ -145,7 +176,7 @@ def test_another_host_reaches_a_container_of_an_internal_network(site):
     assert site.back.text("mesh-node exec -n shop --service-account api -- redis-cli -h db ping") == "PONG"
 
 
-def test_the_engines_health_is_the_workloads(site):
+def test_the_engines_health_chooses_among_replicas(site):
     host = site.front
     host.run("docker exec shop-api-1 rm /tmp/ready")
     eventually(lambda: host.workloads("shop")["shop-api-1"] == "unhealthy", "it is out of service", 120)
@@ -153,7 +184,9 @@ def test_the_engines_health_is_the_workloads(site):
     host.run("systemctl reload mesh-node")
     assert len({host.json(f"docker exec shop-web-1 {CURL} api:8000")["at"] for _ in range(6)}) == 1
     host.run("docker exec shop-api-2 rm /tmp/ready")
-    eventually(lambda: host.reach("shop-web-1", api="api:9000") == {"api": "closed"}, "a script that waits for the port goes on waiting", 120)
+    eventually(lambda: host.workloads("shop")["shop-api-2"] == "unhealthy", "no replica is healthy", 120)
+    answers = host.reach("shop-web-1", page="api:8000", port="api:9000")
+    assert answers["page"].endswith("500 Internal Server Error") and answers["port"] == "connects", "the application answers for itself"
     host.run("docker exec shop-api-1 touch /tmp/ready; docker exec shop-api-2 touch /tmp/ready; docker kill -s WINCH shop-api-2")
     host.await_workloads("shop", *SERVICES)
 
@@ -162,7 +195,13 @@ def test_the_runtime_captures_the_first_call(site, timed):
     host = site.front
     started = host.text("docker inspect -f '{{.State.StartedAt}}' shop-db-1")
     assert "start without the mesh's runtime" in host.run("mesh-node check", check=False).stdout
-    host.run("mesh-node container-runtime install")
+    said = host.text("mesh-node container-runtime install")
+    host.run(WITH_HOST_GATEWAY)
+    if host.is_spoilt_by_reload():
+        assert "systemctl restart docker" in said and host.text(DEFAULT_RUNTIME) == "runc"
+        host.run("systemctl restart docker")
+        assert host.page(), "a restart of the engine takes no container out of service"
+    assert host.text(DEFAULT_RUNTIME) == "mesh"
     assert host.text("docker inspect -f '{{.State.StartedAt}}' shop-db-1") == started
     assert host.json("cat /etc/docker/daemon.json").items() >= DAEMON.items()
     assert {host.compose("shop", MIGRATION) for _ in range(100 if timed else 3)} == {"PONG"}
@@ -177,6 +216,7 @@ def test_an_update_fails_no_request(site):
     with browsing(host) as results:
         host.follow("Update without a failed request")
         eventually(lambda: "v2" in results, "the new version answers", 120)
+    assert "api" not in host.text("mesh-node get services -n shop -o yaml"), "it takes no object"
     for version, replicas in (("v3", 1), ("v4", 1)):
         with browsing(host) as results:
             host.compose("shop", "up -d --wait api", VERSION=version, REPLICAS=replicas)
@@ -272,7 +312,13 @@ def test_containers_start_without_the_node_and_without_the_package(site):
     eventually(lambda: host.reach(api, db="db:6379")["db"] == "+PONG", "calls bypass the stopped node", 180)
     host.run("systemctl start mesh-node")
     host.await_workloads("shop", *SERVICES)
-    assert "mesh-runc stays for" in host.follow("Go back")
+    said = host.follow("Go back")
+    assert "mesh-runc stays for" in said
+    host.run(WITH_HOST_GATEWAY)
+    if host.is_spoilt_by_reload():
+        assert "systemctl restart docker" in said
+        host.run("systemctl restart docker")
+    assert host.text(DEFAULT_RUNTIME) == "runc"
     host.run("dpkg --purge mesh-node")
     host.compose("shop", "stop")
     host.compose("shop", "up -d --wait")

@@ -1,10 +1,9 @@
 """Containers beside other software: Traefik's Docker provider, Nomad, and podman as root and rootless."""
 
-import debian
 import needs
 import pytest
 from capture_lab import CURL, obstacle
-from compose_hosts import PACKAGES, ComposeHosts
+from compose_hosts import ComposeHosts
 from mesh import eventually
 from objects import document
 
@@ -23,23 +22,23 @@ WIKI = "docker compose -f /opt/compose/traefik.yaml -p wiki --progress quiet"
 def site(mesh_node):
     needs.skip_if(obstacle())
     programs = needs.conda_programs("nomad", "traefik")
-    with ComposeHosts(mesh_node, needs.debian_image((*PACKAGES, *PODMAN), debian.IMAGE_13), False) as site:
+    with ComposeHosts(mesh_node, needs.docker(26, PODMAN)) as site:
         site.open()
         site.front.copy(programs / "traefik", "/usr/local/bin/traefik")
         site.back.copy(programs / "nomad", "/usr/bin/nomad")
         site.front.run(PODMAN_SETUP)
         for host in site.hosts:
-            host.run("mesh-node container-runtime install")
+            host.install_runtime()
         site.front.apply(document("PeerAuthentication", "default", {"mtls": {"mode": "STRICT"}}, "istio-system"))
         yield site
 
 
-def problems(host):
-    return {one["code"]: one["message"] for one in host.json("mesh-node top -o json")["problems"]}
-
-
 def caller_at(host, name):
     return host.json(f"mesh-node exec --service-account probe -- {CURL} {name}")["caller"]
+
+
+def status_at(host, name):
+    return host.text(f"mesh-node exec -- curl -sm 60 -o /dev/null -w '%{{http_code}}' {name}")
 
 
 def test_traefik_calls_containers_with_its_identity(site):
@@ -54,11 +53,11 @@ def test_traefik_calls_containers_with_its_identity(site):
 def test_a_label_exposes_a_host_once_there_is_an_issuer(site):
     host = site.front
     host.run(f"HOST=wiki.example {WIKI} up -d wiki")
-    eventually(lambda: "attached_container" in problems(site.back), "top names it on another host", 120)
-    assert "name the certificate authority once" in problems(site.back)["attached_container"]
+    eventually(lambda: "attached_container" in site.back.problems(), "top names it on another host", 120)
+    assert "name the certificate authority once" in site.back.problems()["attached_container"]
     assert "wiki is not exposed as wiki.example" in host.run("mesh-node check", check=False).stdout
     host.run("mesh-node expose wiki first.example -n wiki --acme https://127.0.0.1:9/directory --no-wait")
-    eventually(lambda: "attached_container" not in problems(site.back), "top is silent", 120)
+    eventually(lambda: "attached_container" not in site.back.problems(), "top is silent", 120)
     assert "wiki.example" in host.text("mesh-node certificates --acme") and "wiki.example" in host.text("mesh-node get httproutes -n wiki -o yaml")
     host.run(f"{WIKI} down; mesh-node detach --compose wiki")
 
@@ -76,15 +75,16 @@ def test_podmans_hook_captures_the_first_call(site, timed):
     host.run(f"systemctl stop mesh-node; podman {RUN} --rm base true; systemctl start mesh-node")
 
 
-def test_top_names_a_port_that_is_not_captured_and_a_follower_that_is_stopped(site):
+def test_a_later_port_is_guarded_and_top_names_a_follower_that_is_stopped(site):
     host = site.front
-    host.run("podman exec -d db busybox httpd -f -p 7000")
-    eventually(lambda: "db listens on 7000" in problems(host).get("attached_container", ""), "top names the port", 120)
-    assert host.run("mesh-node check", check=False).stdout.count("db listens on 7000") == 1
+    host.run("podman exec db busybox httpd -p 7000")
+    assert not host.succeeds(f"curl -sm 60 {host.json('podman inspect db')[0]['NetworkSettings']['IPAddress']}:7000")
+    assert status_at(host, "db:7000") == "404"
+    assert "7000" not in host.run("mesh-node top; mesh-node check", check=False).stdout
     host.run("systemctl stop mesh-container@db")
-    eventually(lambda: "unit does not answer" in problems(host).get("attached_container", ""), "top names the unit", 120)
+    eventually(lambda: "unit does not answer" in host.problems().get("attached_container", ""), "top names the unit", 120)
     host.run("mesh-node detach --all; podman rm -f db")
-    eventually(lambda: "attached_container" not in problems(host), "top is silent", 120)
+    eventually(lambda: "attached_container" not in host.problems(), "top is silent", 120)
 
 
 def test_a_pod_is_one_workload_also_when_it_is_made_anew(site):
@@ -136,13 +136,13 @@ def test_a_task_of_nomad_is_one_service_through_its_deployments(site):
     assert caller_at(site.front, "books-api:8000") == "default/sa/probe"
 
 
-def test_the_engines_health_can_be_ignored_and_a_project_can_fail_closed(site):
+def test_the_only_replica_gets_calls_though_unhealthy_and_a_project_can_fail_closed(site):
     host = site.back
     host.compose("shop", "up -d --wait api db", REPLICAS=1)
     host.refuses("mesh-node attach --compose shop --only-project blog", "--only-project is for")
     host.run("mesh-node attach --compose shop --ignore-health --fail-closed; docker exec shop-api-1 rm /tmp/ready")
     eventually(lambda: "unhealthy" in host.text("docker ps"), "the engine has noticed", 120)
-    host.await_workloads("shop", "api", "db")
+    assert status_at(host, "api.shop:8000") == "500"
     address = host.address_of("shop-api-1", "shop_front")
     host.run("systemctl stop mesh-container@shop:compose")
     assert host.run(f"curl -sm 3 {address}:8000", check=False).returncode == 28
