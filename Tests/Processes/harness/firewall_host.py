@@ -9,6 +9,7 @@ import tempfile
 import namespaces
 import shop
 from capture_lab import PROGRAMS, shell
+from mesh import eventually
 from paths import ROOT
 
 PACKAGES: tuple[str, ...] = ("firewalld", "ufw", "iptables")
@@ -60,8 +61,11 @@ class FirewallHost(shop.Shop):
             done = self.host.run(f"mesh-node attach {unit} --service-account {unit} {ports} --now", check=False)
             if done.returncode:
                 return done.stdout
-            self.host.await_service(unit)
+            eventually(lambda: (unit, "healthy") in self.workloads(), f"{unit} is healthy", 60)
         return None
+
+    def workloads(self) -> list[tuple[str, str]]:
+        return [(one["serviceAccount"], one["health"]) for one in self.host.json("mesh-node workloads -o json")]
 
     def restart_units(self) -> None:
         self.host.run(f"""systemctl restart {' '.join(UNITS)}

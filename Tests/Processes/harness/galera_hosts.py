@@ -128,6 +128,10 @@ class Galera(shop.Shop):
         eventually(lambda: all((host.status("wsrep_cluster_size"), host.status("wsrep_local_state_comment")) == ("3", "Synced") for host in self.hosts),
                    "three members are in step", 240)
 
+    def await_workloads(self) -> None:
+        eventually(lambda: [one["health"] for one in self.store.json("mesh-node workloads -o json") if one.get("service") == "mariadb"] == ["healthy"] * 3,
+                   "three workloads are healthy", 90)
+
     @contextlib.contextmanager
     def full_transfer(self, joiner: Member) -> Iterator[None]:
         """The member loses its data and joins again. Within the block, it listens for the transfer, which has not yet begun."""

@@ -42,7 +42,7 @@ def test_the_members_are_adopted_one_by_one(galera):
     for host in galera.hosts:
         host.run("mesh-node adopt --yes")
         galera.await_members()
-    galera.store.await_service("mariadb", 3)
+    galera.await_workloads()
 
 
 def test_suggested_policies_make_a_default_deny(galera):
@@ -83,7 +83,7 @@ def test_a_full_transfer_passes_encrypted_and_a_stranger_gets_no_byte(galera):
 def test_health_checks_leave_no_aborted_connection(galera):
     """MariaDB blocks a host after a hundred of them. The member that has joined again has met no command of the mesh since its start."""
     before = [host.status("Aborted_connects") for host in galera.hosts]
-    galera.store.await_service("mariadb", 3)
+    galera.await_workloads()
     began = int(galera.back.status("Uptime"))
     eventually(lambda: int(galera.back.status("Uptime")) > began + 10, "ten checks were due", 120)
     assert [host.status("Aborted_connects") for host in galera.hosts] == before and galera.back.status("Aborted_connects") == "0"
