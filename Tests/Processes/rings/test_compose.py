@@ -313,12 +313,11 @@ def test_containers_start_without_the_node_and_without_the_package(site):
     host.run("systemctl start mesh-node")
     host.await_workloads("shop", *SERVICES)
     said = host.follow("Go back")
-    assert "mesh-runc stays for" in said
     host.run(WITH_HOST_GATEWAY)
     if host.is_spoilt_by_reload():
         assert "systemctl restart docker" in said
-        host.run("systemctl restart docker")
-    assert host.text(DEFAULT_RUNTIME) == "runc"
+        said = host.text("systemctl restart docker; mesh-node container-runtime remove")
+    assert "mesh-runc stays for" in said and host.text(DEFAULT_RUNTIME) == "runc"
     host.run("dpkg --purge mesh-node")
     host.compose("shop", "stop")
     host.compose("shop", "up -d --wait")
