@@ -25,7 +25,7 @@ kubernetes: $(BUILT) ## kubectl, Helm, the Python client, Traefik and a canary c
 	$(call rings,kubernetes)
 
 capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers, other firewalls and Galera (root)
-	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,$(if $(FULL),capture_full foreign_rules galera,capture))
+	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,$(if $(FULL),capture_full foreign_rules galera,capture unnoticed))
 
 compose: $(BUILT) ## a Compose project without and with the mesh, on two hosts; projects of many shapes; Traefik, podman and Nomad (root)
 	$(call rings,compose projects engines --whole)

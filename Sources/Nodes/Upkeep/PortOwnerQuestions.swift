@@ -10,10 +10,13 @@ struct PortOwnerQuestions: NodeComponent {
   let system: SocketActorSystem
 
   func run() async {
-    owners.use { [weak system] node, address, timeout in
-      guard let system else { return nil }
-      return try? await RemoteCall.with(timeout: timeout) {
-        try await ProxyActor.on(node, using: system).portOwner(at: "\(address)")
+    owners.use { [weak system] node, address, timeout, then in
+      guard let system else { return then(nil) }
+      Task {
+        let owner = try? await RemoteCall.with(timeout: timeout) {
+          try await ProxyActor.on(node, using: system).portOwner(at: "\(address)")
+        }
+        then(owner)
       }
     }
   }

@@ -10,7 +10,7 @@ enum FirewallChecks {
     else { return [.skipped(.firewall, "capture cannot be tried", fix: "run this as root, with nftables installed")] }
     let tables = listing.split(whereSeparator: \.isWhitespace)
     let captures = tables.contains { $0.hasPrefix(HostRules.ownedTablePrefix) }
-    var results = [firewalld].compactMap(\.self)
+    var results = [firewalld].compactMap(\.self) + filtersOfUnits
     // The kernel removes an owned table with its node; the base table stays.
     if !captures, tables.contains(HostRules.baseTableName[...]) {
       results.append(
@@ -26,5 +26,15 @@ enum FirewallChecks {
       area: .firewall, outcome: captures ? .error : .warning, finding: RedirectProbe.finding(about: blocked, in: "this host"),
       remedy: RedirectProbe.remedy(for: blocked))
     return results + [result.coded(.captureBlocked)]
+  }
+}
+
+extension FirewallChecks {
+  /// A filter of systemd holds only for its unit's sockets, so no connection of another process can try it.
+  private static var filtersOfUnits: [CheckResult] {
+    guard Systemctl.isRunning else { return [] }
+    return AttachedUnit.all.compactMap { try? $0.filters().obstacle }.map {
+      CheckResult(area: .firewall, outcome: .error, finding: $0).coded(.captureBlocked)
+    }
   }
 }

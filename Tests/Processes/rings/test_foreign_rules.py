@@ -99,6 +99,10 @@ def test_calls_work_or_top_and_check_name_a_later_rule(site, rule, timed):
     assert site.attach() is None
     assert site.failing_calls(by_name=True) == [], "without the rule"
     add(site, rule)
+    if rule.is_of_units:
+        check = site.host.run("mesh-node check", check=False)
+        assert check.returncode == 1 and rule.cause in check.stdout, "only check can read a unit's settings"
+        return
     began = time.monotonic()
     eventually(lambda: site.problem() or not site.failing_calls(by_name=True, seconds=10), "calls work, or top says why not", 90)
     assert not timed or time.monotonic() - began < 45

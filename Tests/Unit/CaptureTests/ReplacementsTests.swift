@@ -33,6 +33,13 @@ import Testing
     #expect(replacements.formerAddresses(of: "db", used: [:]) == nil)
   }
 
+  @Test func `nobody waits for a container that has crashed`() throws {
+    var replacements = Replacements()
+    replacements.note(try container(), of: "api", hasEnded: true, at: .zero)
+    replacements.expire(at: .zero + .seconds(1), successors: ["api"])
+    #expect(!replacements.has(7))
+  }
+
   @Test func `a container that ignores its stop signal is not replaced`() throws {
     var replacements = Replacements()
     replacements.note(try container(), of: "api", hasEnded: false, at: .zero)

@@ -45,7 +45,7 @@ import Testing
     ]
     for (code, name) in onHosts {
       let file = Repository.root.appending(path: "Tests/Processes/rings/test_\(name).py")
-      #expect(try String(contentsOf: file, encoding: .utf8).contains("\"\(code.rawValue)\" in problems("))
+      #expect(try String(contentsOf: file, encoding: .utf8).contains(try Regex("\"\(code.rawValue)\" in [a-z.]*problems\\(")))
     }
     #expect(Set(shown.filter { !ring.contains("@fault(\"\($0.rawValue)\"") }) == Set(onHosts.keys))
     #expect(ring.split(separator: "\n").count { $0.hasPrefix("@fault(") } >= 40)

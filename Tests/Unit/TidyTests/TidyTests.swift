@@ -181,7 +181,7 @@ import Testing
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials", "Trials", "Sites",
-        "Problems", "Controllers", "HTTPClient",
+        "Problems", "Controllers", "HTTPClient", "Dispatch",
       ]
     ),
     (

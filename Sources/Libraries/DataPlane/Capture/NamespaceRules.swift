@@ -41,10 +41,11 @@ public struct NamespaceRules: Equatable, Sendable {
       zip(Self.families, ports).map { "meta nfproto \($0.nfproto) \(match) redirect to :\($1)" }
     }
     var outbound = HoldRules.refusals + [RedirectProbe.rule, "meta mark \(PrivateNetwork.mark) accept"]
-    outbound += Rule.acceptOutbound(exclusions) + redirects[0] + redirects[1]
+    outbound += Rule.acceptOutbound(exclusions) + datagrams + redirects[0] + redirects[1]
     // In a private network every address is local.
     let ownCalls = isOfContainer ? ["fib daddr type local accept"] : []
-    outbound += Rule.acceptLoopback + ownCalls + (isOfContainer ? [HoldRules.acceptDirect] + datagrams : []) + redirects[2]
+    outbound +=
+      Rule.acceptLoopback + ownCalls + (isOfContainer ? [HoldRules.acceptDirect, Self.otherDatagrams] : []) + redirects[2]
     let inbound = InboundRules([inbound].compactMap(\.self), v4: Port.inbound[0], v6: Port.inbound[1])
     var chains = [Chain("outbound", .redirect, outbound), inbound.prerouting]
     if isOfContainer {
@@ -64,10 +65,12 @@ public struct NamespaceRules: Equatable, Sendable {
   private static let isTranslated: String = "ct state new ct status dnat"
 
   /// A datagram that is dropped leaves no conntrack entry, which would keep its successors from being translated.
+  private static let otherDatagrams: String = "ip daddr \(virtualV4) meta l4proto != tcp drop"
+
+  /// Also the queries for a name server that is a service.
   private var datagrams: [String] {
     let targets = datagramTargets.filter { !$0.key.isV6 && !$0.value.isV6 }.map { "\($0.key) : \($0.value)" }.sorted()
-    let translation = targets.isEmpty ? [] : ["dnat ip to ip daddr map { \(targets.joined(separator: ", ")) }"]
-    return (translation + ["drop"]).map { "ip daddr \(Self.virtualV4) meta l4proto != tcp \($0)" }
+    return targets.isEmpty ? [] : ["meta l4proto != tcp dnat ip to ip daddr map { \(targets.joined(separator: ", ")) }"]
   }
 
   /// Shows a container's own firewall the first packet of a redirected call as it was sent. A kill switch would drop it otherwise: it

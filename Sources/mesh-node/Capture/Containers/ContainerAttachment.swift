@@ -130,9 +130,13 @@ extension AttachedContainers {
     guard case .project = selector, let plan = try? ContainerPlan(self) else { return [] }
     let containers = plan.engine.isStopped ? [] : ((try? plan.engine.containers(selector)) ?? []).filter(plan.selects)
     let absent = ((try? client?.call(AdminAPI.absentServices)) ?? []).filter { $0.namespace == plan.namespace }.map(\.name)
+    let ended = ((try? client?.call(AdminAPI.workloads)) ?? []).filter {
+      $0.namespace == plan.namespace && $0.health == "leaving"
+    }
     // Under --namespace, those may be anybody's.
     let names =
-      containers.compactMap { try? plan.request(for: $0).service } + (plan.namespace == selector.serviceName ? absent : [])
+      containers.compactMap { try? plan.request(for: $0).service }
+      + (plan.namespace == selector.serviceName ? absent + ended.compactMap(\.service) : [])
     return Set(names).sorted().map { (plan.namespace, $0) }
   }
 

@@ -50,14 +50,14 @@ final class ContainerFollower {
   private var nextReport: ContinuousClock.Instant = .now
   /// The stopped ones, too.
   private var listed: [EngineContainer] = []
-  private var departures: Departures
+  private var predecessors: Predecessors
   private var addresses: ProjectAddresses = .init()
   private var neighbours: [String: [String]]?
 
   init(_ plan: ContainerPlan) throws {
     self.plan = plan
     watch = try EngineWatch(plan)
-    departures = Departures(plan)
+    predecessors = Predecessors(plan)
   }
 
   func run() throws -> ExitStatus {
@@ -75,7 +75,7 @@ final class ContainerFollower {
       readReports()
       releaseWithoutNode()
       let reasons = [news.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile)
-      updateDepartures()
+      updatePredecessors()
       let unexposed = exposure.reconcile(followed.values.filter(\.report.isRegistered).map(\.container), plan)
       log(reasons + unexposed.map(\.text))
       if .now >= nextReport { tellNode(besides: unexposed) }
@@ -83,7 +83,7 @@ final class ContainerFollower {
       Signals.wait(on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: Self.tick)
     }
     tellNode([])
-    var children = followed.values.compactMap(\.child) + departures.children
+    var children = followed.values.compactMap(\.child) + predecessors.children
     for child in children { child.signal(SIGTERM) }
     while !children.isEmpty {
       Signals.wait(on: [], timeout: Self.tick)
@@ -115,8 +115,9 @@ final class ContainerFollower {
     if let containers = news.containers {
       hasListed = true
       listed = containers
-      departures.addressesInUse = news.addressesInUse
+      predecessors.addressesInUse = news.addressesInUse
     }
+    predecessors.note(news.signals)
     for (process, one) in followed {
       if news.signals.contains(where: { $0.stops(one.container, knownSince: one.since) }) {
         followed[process]?.stoppingUntil = .now + Self.stopTimeout
@@ -124,7 +125,7 @@ final class ContainerFollower {
       // The number of an ended process may soon be another's.
       let isListed = news.containers?.contains { $0.process == process } ?? true
       guard one.child == nil, one.container.network == nil || !isListed && one.waiting == nil else { continue }
-      departures.note(one.container, hasEnded: true)
+      predecessors.note(one.container, hasEnded: true)
       followed[process] = nil
     }
   }
@@ -163,17 +164,18 @@ final class ContainerFollower {
       guard let report = one.link?.receive(FollowerSocket.Report.self) else { continue }
       followed[process]?.report = report
       guard report.hasEnded == true, let child = one.child else { continue }
-      departures.keep(.init(container: one.container, network: one.network, child: child, link: one.link))
+      predecessors.note(one.container, isStopping: one.isStopping)
+      predecessors.keep(.init(container: one.container, network: one.network, child: child, link: one.link, since: one.since))
       followed[process] = nil
     }
-    for one in followed.values { departures.note(one.container, isStopping: one.isStopping) }
+    for one in followed.values { predecessors.note(one.container, isStopping: one.isStopping) }
     neighbours = addresses.neighbours(
       among: followed.values.filter { $0.report.isRegistered && !$0.isStopping }.map(\.container), plan)
   }
 
-  private func updateDepartures() {
+  private func updatePredecessors() {
     let staying = followed.values.filter { !$0.isStopping }
-    departures.update(
+    predecessors.update(
       successors: staying.map(\.container) + listed.filter(\.extras.isPending),
       registered: Set(staying.filter(\.report.isRegistered).map { plan.workloadName(of: $0.container) }))
   }
@@ -195,7 +197,7 @@ final class ContainerFollower {
     if one.report.isRegistered || isStopping { one.lastCaptured = .now }
     if (isStopping ? one.report.isWithdrawn : one.report.isRegistered) || one.waiting?.hasEnded == true { one.waiting = nil }
     var order = plan.order(for: one.container, wasHealthy: one.wasHealthy, isStopping: isStopping)
-    order.formerAddresses = departures.formerAddresses(for: one.container)
+    order.formerAddresses = predecessors.formerAddresses(for: one.container)
     order.neighbours = neighbours
     if let link = one.link, exchange(&one.told, with: order) != order { link.send(order) }
     guard one.child == nil, .now >= one.nextAttempt else { return nil }
@@ -213,7 +215,7 @@ final class ContainerFollower {
       return "\(one.container.name) waits for node \(plan.client.node)"
     }
     one.network = one.container.network
-    guard one.network != nil, departures.release(one.network) else { return nil }
+    guard one.network != nil, predecessors.release(one.network) else { return nil }
     do { one.child = try start(process, one.container) } catch { return "\(error)" }
     return nil
   }

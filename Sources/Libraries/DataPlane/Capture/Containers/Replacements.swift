@@ -3,12 +3,14 @@ import Primitives
 
 /// Knows which services are in the replacement of a container: from its stop signal until its successor has had time to start.
 public struct Replacements: Sendable {
-  private struct Departure {
+  private struct Predecessor {
     let service: String
     let name: String
     let addresses: [String]
     /// Nil while it stops.
     var ended: Instant?
+    /// False for a container that has ended by itself, as in a crash loop.
+    var wasStopped: Bool = false
   }
 
   /// As long as calls wait for an endpoint.
@@ -16,42 +18,48 @@ public struct Replacements: Sendable {
   /// `docker restart` shows its purpose only with the start that follows the stop.
   private static let withoutSuccessor: Duration = .seconds(3)
 
+  /// The engine may report a stop signal after the end that it has caused.
+  private static let withoutSignal: Duration = .milliseconds(500)
+
   /// By the container's process.
-  private var departures: [pid_t: Departure] = [:]
+  private var predecessors: [pid_t: Predecessor] = [:]
 
   public init() {}
 
+  /// - Parameter hasEnded: false for its stop signal.
   public mutating func note(_ container: EngineContainer, of service: String, hasEnded: Bool, at now: Instant) {
     guard let process = container.process else { return }
-    var departure =
-      departures[process] ?? Departure(service: service, name: container.name, addresses: container.extras.addresses)
-    if hasEnded, departure.ended == nil { departure.ended = now }
-    departures[process] = departure
+    var predecessor =
+      predecessors[process] ?? Predecessor(service: service, name: container.name, addresses: container.extras.addresses)
+    if hasEnded, predecessor.ended == nil { predecessor.ended = now }
+    if !hasEnded { predecessor.wasStopped = true }
+    predecessors[process] = predecessor
   }
 
   /// The container has ignored its stop signal.
-  public mutating func cancel(_ process: pid_t) { if departures[process]?.ended == nil { departures[process] = nil } }
+  public mutating func cancel(_ process: pid_t) { if predecessors[process]?.ended == nil { predecessors[process] = nil } }
 
   /// Forgets those whose time is over.
   ///
   /// - Parameter successors: the services that have a container which runs and does not stop, or is about to start.
   public mutating func expire(at now: Instant, successors: Set<String>) {
-    departures = departures.filter { _, departure in
-      let limit = successors.contains(departure.service) ? Self.withSuccessor : Self.withoutSuccessor
-      return departure.ended.map { now - $0 < limit } ?? true
+    predecessors = predecessors.filter { _, predecessor in
+      let afterStop = successors.contains(predecessor.service) ? Self.withSuccessor : Self.withoutSuccessor
+      let limit = predecessor.wasStopped ? afterStop : Self.withoutSignal
+      return predecessor.ended.map { now - $0 < limit } ?? true
     }
   }
 
-  public func has(_ process: pid_t) -> Bool { departures[process] != nil }
+  public func has(_ process: pid_t) -> Bool { predecessors[process] != nil }
 
-  /// The addresses of the service's departing containers; nil where it has none.
+  /// The addresses of the service's containers that go; nil where it has none.
   ///
   /// - Parameter used: the addresses of the engine's running containers by name, since it gives a free address out again at once.
   public func formerAddresses(of service: String, used: [String: [String]]) -> [String]? {
-    let own = departures.values.filter { $0.service == service }
+    let own = predecessors.values.filter { $0.service == service }
     guard !own.isEmpty else { return nil }
-    let free = own.flatMap { departure in
-      departure.addresses.filter { address in !used.contains { $0.key != departure.name && $0.value.contains(address) } }
+    let free = own.flatMap { predecessor in
+      predecessor.addresses.filter { address in !used.contains { $0.key != predecessor.name && $0.value.contains(address) } }
     }
     return Set(free).sorted()
   }

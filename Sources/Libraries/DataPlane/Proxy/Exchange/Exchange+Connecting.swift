@@ -187,7 +187,8 @@ extension Exchange {
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
     let timeout = ConnectTimeout(
       written: written, isMesh: key.security == .mesh, to: attempt.endpoint, among: cluster?.endpoints ?? [])
-    let origin = inboundAdmission == nil ? caller.origin(isPassedThrough: cluster?.discovery == .originalDestination) : .node
+    let origin =
+      inboundAdmission == nil ? CallOrigin(of: caller, isPassedThrough: cluster?.discovery == .originalDestination) : .node
     do throws(ProxyError.ConnectFailure) {
       if http2 {
         let place = try worker.connector.openHTTP2Upstream(

@@ -9,7 +9,9 @@ extension Exchange {
   @inline(never) func waitForEndpoint(leaveAttempt: () -> Void) -> Bool {
     guard peers.inbound == nil, caller.pinnedEndpoint == nil, body.isReplayable, let cluster = routing.cluster,
       let load = routing.clusterState?.load,
-      let wait = EndpointWait(for: snapshot.clusters[cluster], load, in: snapshot, waited: now - info.began)
+      let wait = EndpointWait(
+        for: snapshot.clusters[cluster], load, limit: worker.clusterManager.waitLimit(of: cluster, in: snapshot),
+        waited: now - info.began)
     else { return false }
     leaveAttempt()
     retries.tried = []

@@ -313,7 +313,8 @@ extension Exchange {
       request.prefersRemote = policy?.remoteLocalities ?? false
     }
     if caller.pinnedEndpoint != nil {
-      caller.releaseEndpoint(of: snapshot.clusters[cluster], in: snapshot)
+      guard caller.followReplacement(in: snapshot.clusters[cluster], of: snapshot, from: peers.sourceLocal, isRequest: true)
+      else { return nil }
       if caller.pinnedEndpoint != nil { request = PickRequest(pinnedBy: caller) }
     }
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, random: &worker.random) else { return nil }

@@ -162,12 +162,20 @@ extension DownstreamConnectionInfo {
     return port.isCapturedInbound ? state.capturedTarget(of: self) : state.ownTarget(of: port)
   }
 
-  /// A container that is being replaced has passed its callers on to its service.
-  func releaseEndpoint(of cluster: Cluster, in snapshot: MeshSnapshot) {
-    guard callsWorkload, let service = cluster.service, snapshot.services[service].isInReplacement,
-      !cluster.endpoints.contains(where: { $0.key == pinnedEndpoint && $0.health == .healthy })
-    else { return }
-    pinnedEndpoint = nil
+  /// A request for the address of a container that is being replaced goes to its service. An opaque connection, and a member's
+  /// call to another, mean that very instance. Returns false where that has ended.
+  ///
+  /// - Parameter source: the caller, as an index into the snapshot's `localWorkloads`.
+  func followReplacement(in cluster: Cluster, of snapshot: MeshSnapshot, from source: Int?, isRequest: Bool) -> Bool {
+    guard callsWorkload, let index = cluster.service, snapshot.services[index].isInReplacement else { return true }
+    let pinned = cluster.endpoints.first { $0.key == pinnedEndpoint }
+    if isRequest, source.map({ snapshot.localWorkloads[$0].ownService }) != index {
+      if pinned?.health != .healthy { pinnedEndpoint = nil }
+      return true
+    }
+    let container = pinned.flatMap { IPAddress($0.address) }.flatMap(PrivateNetworks.at)?.container
+    guard let container, let called = localAddress.ip?.unmapped else { return true }
+    return container.own.contains(called) || !container.formerAddresses.contains(called)
   }
 
   /// A caller that named one endpoint gets no other, unless its route leads to a cluster without that endpoint.

@@ -184,7 +184,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// The cluster it goes to; nil inbound.
   var cluster: Cluster? { clusterIndex.map { snapshot.clusters[$0] } }
 
-  private var clusterIndex: ClusterIndex? {
+  var clusterIndex: ClusterIndex? {
     switch plan {
     case .forward(let index, _), .passthrough(let index): index
     default: nil
@@ -213,7 +213,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard let cluster, let clusterIndex, let clusterState else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }
     if routeInput.isAutoPassthrough, attempts == 1 { tried = AutoPassthrough.unreachableEndpoints(of: cluster) }
-    caller.releaseEndpoint(of: cluster, in: snapshot)
+    guard caller.followReplacement(in: cluster, of: snapshot, from: routeInput.sourceLocal, isRequest: false) else {
+      return refuse(.noEndpoint)
+    }
     let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
     guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, random: &worker.random),
       caller.accepts(chosen, of: cluster), !tried.contains(chosen.key),

@@ -15,13 +15,16 @@ struct CallOrigin {
   }
 }
 
-extension DownstreamConnectionInfo {
+extension CallOrigin {
   /// - Parameter isPassedThrough: the caller has chosen the address, so the call leaves from its own network. Other calls of a
   ///   container leave from the host.
-  func origin(isPassedThrough: Bool) -> CallOrigin {
-    guard port.isInContainer else { return CallOrigin(source: ownAddress) }
-    return isPassedThrough ? CallOrigin(network: port.network, source: isToVirtualAddress ? nil : ownAddress) : .node
+  init(of caller: DownstreamConnectionInfo, isPassedThrough: Bool) {
+    if !caller.port.isInContainer {
+      self.init(source: caller.ownAddress)
+    } else if isPassedThrough {
+      self.init(network: caller.port.network, source: caller.localAddress.ip?.isVirtual == true ? nil : caller.ownAddress)
+    } else {
+      self.init()
+    }
   }
-
-  private var isToVirtualAddress: Bool { localAddress.ip?.isVirtual == true }
 }

@@ -58,6 +58,14 @@ struct ClusterManager {
     return search(for: ticket, in: cluster, of: own)
   }
 
+  /// By the latest snapshot, since a replacement may begin or end while a call waits.
+  func waitLimit(of cluster: ClusterIndex, in own: MeshSnapshot) -> Duration? {
+    guard let snapshot, snapshot !== own, let index = index(of: cluster, in: own) else {
+      return own.clusters[cluster].service.flatMap { own.services[$0].waitLimit }
+    }
+    return snapshot.clusters[index].service.flatMap { snapshot.services[$0].waitLimit }
+  }
+
   /// The endpoint may be newer than the snapshot of the call, which then has no number for its workload. That includes a
   /// container that was made anew: it has the same key and another address.
   private func search(for ticket: HostTicket, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {

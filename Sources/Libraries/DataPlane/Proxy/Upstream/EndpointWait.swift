@@ -7,8 +7,8 @@ struct EndpointWait {
   let pause: Duration
 
   /// Takes a place, which the caller gives back with `endPending`. Nil where the call has to fail now.
-  init?(for cluster: Cluster, _ load: CircuitBreakers, in snapshot: MeshSnapshot, waited: Duration) {
-    guard let limit = cluster.service.flatMap({ snapshot.services[$0].waitLimit }), waited < limit else { return nil }
+  init?(for cluster: Cluster, _ load: CircuitBreakers, limit: Duration?, waited: Duration) {
+    guard let limit, waited < limit else { return nil }
     let waiters = cluster.connectionPool.maxPendingRequests ?? ProxyLimits.endpointWaitersMax
     guard load.beginPending(ConnectionPoolPolicy(maxPendingRequests: waiters)) else { return nil }
     pause = min(ProxyLimits.endpointWaitInterval, limit - waited)

@@ -13,7 +13,7 @@ extension PickRequest {
   init(forConnectionOf caller: DownstreamConnectionInfo, to cluster: Cluster, tried: [UInt64]) {
     self.init(hash: Self.hash(caller, cluster), tried: tried)
     preferred = caller.pinnedEndpoint
-    insists = caller.callsWorkload && preferred != nil
+    insists = caller.callsWorkload
   }
 
   /// An opaque connection can be sticky only by the source's address.

@@ -24,7 +24,7 @@ extension UpstreamConnector {
     let isPassedThrough = forwarding.cluster?.discovery == .originalDestination
     let stream = try upstreamStream(
       to: address, target.security, state, for: .opaque, keepAlive: forwarding.cluster?.connectionPool.keepAlive,
-      from: forwarding.inboundAdmission == nil ? forwarding.caller.origin(isPassedThrough: isPassedThrough) : .node)
+      from: forwarding.inboundAdmission == nil ? CallOrigin(of: forwarding.caller, isPassedThrough: isPassedThrough) : .node)
     let end = SocketEnd(connecting: stream, address: address, loop: worker.loop, for: forwarding)
     end.preface = forwarding.proxyHeader
     do throws(SystemError) {
@@ -47,7 +47,7 @@ extension UpstreamConnector {
     let tunnel = UpstreamTunnel(head, to: address, for: forwarding)
     let written = forwarding.cluster?.connectionPool.connectTimeout ?? state.snapshot.settings.connectTimeout
     let limit = ConnectTimeout(written: written, isMesh: true, to: endpoint, among: forwarding.cluster?.endpoints ?? [])
-    let origin = forwarding.caller.origin(isPassedThrough: false)
+    let origin = CallOrigin(of: forwarding.caller, isPassedThrough: false)
     var key = target.key
     if let source = origin.source { key.keep(for: source) }
     try begin(tunnel, key, to: address, target.security, within: limit, from: origin, state)

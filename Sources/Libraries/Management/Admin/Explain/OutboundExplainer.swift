@@ -64,7 +64,9 @@ struct OutboundExplainer {
     let names = NameTable(table, in: snapshot)
     var owner = PortOwner.nobody
     if let other = workloads.nodeToAsk(about: address.description, port: called.port) {
-      owner = await node.snapshots.portOwners.owner(at: .ip(address, port: called.port), of: other)
+      owner = await withCheckedContinuation { done in
+        node.snapshots.portOwners.ask(about: .ip(address, port: called.port), of: other) { done.resume(returning: $0) }
+      }
     }
     let all = (addresses ?? []).map {
       CapturedDestination(

@@ -21,8 +21,7 @@ struct HealthFailures {
 
   /// For `status`: the workloads that have not been healthy yet.
   func notes() async -> [String] {
-    // The image of a project's worker exposes its server's port. If somebody calls that, `top` says so.
-    let ofProjects = await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key))
+    let ofProjects = await ofProjects
     return await explained().filter { $0.isFirst && !ofProjects.contains($0.key) }.map {
       "workload \($0.key) is starting: \($0.text)"
     }
@@ -50,13 +49,21 @@ struct HealthFailures {
     let failed = await node.workloads.failedChecks
     guard !failed.isEmpty else { return [] }
     let listening = ListeningSockets.ofThisHost.addresses
-    return failed.sorted { $0.key < $1.key }.map { ($0.key, $0.value.isFirst, $0.value.words(listening: listening)) }
+    let ofProjects = await ofProjects
+    return failed.sorted { $0.key < $1.key }.map {
+      ($0.key, $0.value.isFirst, $0.value.words(listening: listening, isOfProject: ofProjects.contains($0.key)))
+    }
+  }
+
+  /// The image of a project's worker exposes its server's port. If somebody calls that, `top` says so.
+  private var ofProjects: Set<WorkloadKey> {
+    get async { await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key)) }
   }
 }
 
 extension FailedCheck {
   /// - Parameter listening: the addresses at which programs of this host listen.
-  func words(listening: Set<SocketAddress>) -> String {
+  func words(listening: Set<SocketAddress>, isOfProject: Bool = false) -> String {
     if isReported { return error }
     let address = address.map { own in
       own.ip.flatMap(PrivateNetworks.at).map { .ip($0.application, port: own.port ?? 0) } ?? own
@@ -78,6 +85,7 @@ extension FailedCheck {
     let failure = "its health check (\(asked)) fails: \(error)"
     guard isFirst else { return failure }
     guard let other = otherAddress(among: listening), let ip = other.ip else {
+      guard !isOfProject else { return "\(failure); that is harmless if it only makes calls" }
       return "\(failure); unless the application is still starting, check \(option) and --address"
     }
     return "\(failure); a program listens on \(other): if that is the application, use --address \(ip)"

@@ -14,7 +14,10 @@ struct CapturedOutbound {
     guard case .captured(let workload) = port.listener.kind, port.localWorkload >= 0 else { return }
     let original = socket.originalDestination(of: peer) ?? port.address
     guard let address = original.ip?.unmapped, let number = original.port else { return }
-    if number == Self.dnsPort { return NameConnection(socket, to: .ip(address, port: number), for: workload, worker).open() }
+    // At a virtual address, the caller means a name server that is a service.
+    if number == Self.dnsPort, !address.isVirtual {
+      return NameConnection(socket, to: .ip(address, port: number), for: workload, worker).open()
+    }
     let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
     // Loopback is never redirected: the application has called this port as its `http_proxy`.
     if address.isLoopback { return worker.serveHTTP(ByteStream(socket), from: caller) }
@@ -99,10 +102,7 @@ struct CapturedOutbound {
       return then(identify(ip, port, owner: owner, for: caller))
     }
     let bound = LoopBound({ (owner: PortOwner) in then(identify(ip, port, owner: owner, for: caller)) }, on: worker.loop)
-    Task {
-      let owner = await owners.owner(at: place, of: node)
-      bound.loop.post { bound.value(owner) }
-    }
+    owners.ask(about: place, of: node) { owner in bound.loop.post { bound.value(owner) } }
   }
 
   /// Notes at `caller` how its calls are routed.

@@ -6,8 +6,9 @@ import Synchronization
 ///
 /// No list that gossip spreads could do that: Galera's donor connects the moment that the joiner has opened its port.
 public final class RemotePortOwners: Sendable {
-  /// Returns nil where the node has not answered in time.
-  public typealias Ask = @Sendable (NodeName, SocketAddress, _ timeout: Duration) async -> PortOwner?
+  /// Calls back once, on any thread, and with nil where the node has not answered in time.
+  public typealias Ask =
+    @Sendable (NodeName, SocketAddress, _ timeout: Duration, _ then: @escaping @Sendable (PortOwner?) -> Void) -> Void
 
   private struct Book {
     var ask: Ask?
@@ -28,8 +29,13 @@ public final class RemotePortOwners: Sendable {
   }
 
   /// Without an answer the call goes on as one outside the mesh, and the other host judges it as such.
-  public func owner(at address: SocketAddress, of node: NodeName) async -> PortOwner {
-    var answer = await book.withLock { $0.ask }?(node, address, ProxyLimits.portOwnerTimeout)
+  public func ask(about address: SocketAddress, of node: NodeName, then: @escaping @Sendable (PortOwner) -> Void) {
+    guard let ask = book.withLock({ $0.ask }) else { return then(.nobody) }
+    ask(node, address, ProxyLimits.portOwnerTimeout) { then(self.note($0, at: address, of: node)) }
+  }
+
+  private func note(_ given: PortOwner?, at address: SocketAddress, of node: NodeName) -> PortOwner {
+    var answer = given
     // A node speaks for its own workloads only.
     if case .workload(let key) = answer, !key.hasSuffix("@\(node)") { answer = nil }
     let now = EventLoop.monotonicNow()

@@ -4,13 +4,15 @@ import Networking
 import Primitives
 
 /// Keeps the registrations of a follower's ended containers until their successors have started, or none is to be expected.
-struct Departures {
+struct Predecessors {
   /// The `attach --pid` of an ended container.
   struct Lingering {
     let container: EngineContainer
     let network: NetworkNamespace?
     let child: ChildProcess
     let link: FollowerSocket?
+    /// See `EngineEvent.stops`.
+    let since: UInt64
     var told: FollowerSocket.Order?
   }
 
@@ -37,6 +39,12 @@ struct Departures {
   mutating func keep(_ one: Lingering) {
     note(one.container, hasEnded: true)
     lingering.append(one)
+  }
+
+  mutating func note(_ signals: [EngineEvent]) {
+    for one in lingering where signals.contains(where: { $0.stops(one.container, knownSince: one.since) }) {
+      note(one.container, hasEnded: false)
+    }
   }
 
   func formerAddresses(for container: EngineContainer) -> [String]? {

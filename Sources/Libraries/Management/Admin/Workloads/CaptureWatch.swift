@@ -4,10 +4,11 @@ import Dispatch
 import Membership
 import MeshActors
 import Networking
+import Primitives
 import Problems
 
 /// Tries the node's ways through the host's firewall with real connections, and looks for ports that capture leaves open.
-actor CaptureWatch: NodeComponent {
+package actor CaptureWatch: NodeComponent {
   /// For documentation (RFC 5737), and so a client of another host.
   private static let client: IPAddress = .v4(0xCB00_71FE)
   private static let namesMax: Int = 4
@@ -16,14 +17,14 @@ actor CaptureWatch: NodeComponent {
   private let workloads: LocalWorkloads
   private var blocked: [IPAddress] = []
 
-  init(rules: HostCapture, workloads: LocalWorkloads) {
+  package init(rules: HostCapture, workloads: LocalWorkloads) {
     self.rules = rules
     self.workloads = workloads
   }
 
-  nonisolated var startPhase: StartPhase { .established }
+  package nonisolated var startPhase: StartPhase { .established }
 
-  func run() async {
+  package func run() async {
     await Reconciler().run(after: CaptureLimits.repairInterval) {
       guard await rules.isCapturing else {
         blocked = []
@@ -47,7 +48,7 @@ actor CaptureWatch: NodeComponent {
     }
   }
 
-  func problems() async -> [Problem] {
+  package func problems() async -> [Problem] {
     let captured = await workloads.registrations.filter { $0.hostCapture != nil || $0.capture != nil }
     guard !captured.isEmpty else { return [] }
     let redirect = Problem(
