@@ -97,6 +97,15 @@ def test_a_bound_source_address_stays(lab):
     lab.n1.run(f"ip address delete {SECOND_ADDRESS}/24 dev eth0")
 
 
+def test_a_call_to_the_outside_follows_the_marks_of_a_split_tunnel(lab):
+    lab.n1.run(f"""ip address add {SECOND_ADDRESS}/24 dev eth0; nft 'table ip tunnel {{
+        chain choose {{ type route hook output priority mangle; meta mark 0 ip daddr {OUTSIDE} meta skuid nobody meta mark set 7; }};
+        chain leave {{ type nat hook postrouting priority srcnat; meta mark 7 snat to {SECOND_ADDRESS}; }}; }}'""")
+    assert lab.n1.json(as_unit("web", f"--uid nobody {CURL} {OUTSIDE}"))["client"] == SECOND_ADDRESS
+    assert web_calls(lab, OUTSIDE)["client"] == N1
+    lab.n1.run(f"nft delete table ip tunnel; ip address delete {SECOND_ADDRESS}/24 dev eth0")
+
+
 def test_a_crash_of_the_node_is_a_reset(lab):
     lab.n1.write("/opt/reads.py", READS_TO_THE_END)
     with running(lab.n2, "python3 /opt/later.py 7400 stream", 7400, part_of="api"), running(lab.n1, "python3 /opt/reads.py api", part_of="web"):

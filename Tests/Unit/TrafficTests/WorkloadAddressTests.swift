@@ -99,9 +99,10 @@ import Testing
     var services = [try workload("db", on: 2), try workload("cache", on: 2)]
     services[0].labels[ContainerLabels.key(ofAlias: "my_db")] = ""
     for index in services.indices { services[index].labels[ContainerLabels.key(ofAlias: "store")] = "" }
+    services[0].labels[ContainerLabels.key(ofAlias: "cache")] = ""
     let addresses = WorkloadAddresses(try compile(services))
-    let asked = [("my_db", "default"), ("my_db", "other"), ("store", "default")]
-    #expect(asked.map { addresses.service(aliased: $0, in: $1) } == ["db", nil, nil])
+    let asked = [("my_db", "default"), ("my_db", "other"), ("store", "default"), ("cache", "default")]
+    #expect(asked.map { addresses.service(aliased: $0, in: $1) } == ["db", nil, nil, nil])
   }
 
   @Test func `a VirtualService does not lead the call elsewhere`() throws {

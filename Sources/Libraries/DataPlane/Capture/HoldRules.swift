@@ -33,9 +33,13 @@ struct HoldRules: Sendable {
     "meta mark \(SYNQueue.Verdict.unreachable.rawValue) reject with icmpx host-unreachable",
   ]
 
-  static let acceptDirect: String = "meta mark \(SYNQueue.Verdict.direct.rawValue) accept"
-  /// For the last hook: the verdict has replaced the mark by which the application may choose its route.
-  static let restoreMark: String = "meta mark \(SYNQueue.Verdict.direct.rawValue) meta mark set socket mark"
+  /// Other programs route by the mark and overwrite it, as for a VPN's split tunnel. So up to the last hook the packet's priority
+  /// says that it goes direct, and it gets its socket's mark back at once.
+  private static let directPriority: String = "6d65:7304"
+  private static let tagDirect: String =
+    "meta mark \(SYNQueue.Verdict.direct.rawValue) meta priority set \(directPriority) meta mark set socket mark accept"
+  static let acceptDirect: String = "meta priority \(directPriority) accept"
+  static let untagDirect: String = "meta priority \(directPriority) meta priority set none"
 
   /// Without the rules that enqueue, which `Nftables` appends to each group's chain in the form that the kernel has.
   func chains(in family: PacketTable.Family) -> [Chain] {
@@ -47,7 +51,7 @@ struct HoldRules: Sendable {
     // An untracked SYN is an inbound one that is being reinjected.
     let isHeld =
       "\(Rule.newConnection) \(family) daddr != { \(direct.joined(separator: ", ")) } "
-      + "meta mark != \(decided) ct state != untracked"
+      + "meta mark != \(decided) meta priority != \(Self.directPriority) ct state != untracked"
     let selection = groups.map { "\($0.match) goto \($0.chain)" }
     let own = groups.map { group in
       let listeners = group.listeners.filter { $0.ip?.isV6 == (family == .ip6) }.compactMap(Rule.match(listener:))
@@ -57,7 +61,8 @@ struct HoldRules: Sendable {
           + Rule.acceptOutbound(group.exclusions, in: family))
     }
     let zones = QueryZones(groups: separatesQueries ? groups : [])
-    let hooked = Chain("untranslated", .beforeConntrack, zones.entry + (groups.isEmpty ? [] : ["\(isHeld) goto hold"]))
+    let hooked = Chain(
+      "untranslated", .beforeConntrack, zones.entry + (groups.isEmpty ? [] : [Self.tagDirect, "\(isHeld) goto hold"]))
     return own + [Chain("hold", nil, selection), zones.chain, hooked]
   }
 }

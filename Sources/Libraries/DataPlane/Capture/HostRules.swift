@@ -87,7 +87,7 @@ public struct HostRules: Sendable {
         workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
       inbound.prerouting,
       Chain("strict", .input, inboundRefusals),
-      Chain("replies", .reroute, inbound.output + markReplies + (workloads.isEmpty ? [] : [HoldRules.restoreMark])),
+      Chain("replies", .reroute, inbound.output + markReplies + (workloads.isEmpty ? [] : [HoldRules.untagDirect])),
     ]
     let table = PacketTable(
       name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked,

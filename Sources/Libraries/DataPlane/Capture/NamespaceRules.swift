@@ -49,8 +49,9 @@ public struct NamespaceRules: Equatable, Sendable {
     let inbound = InboundRules([inbound].compactMap(\.self), v4: Port.inbound[0], v6: Port.inbound[1])
     var chains = [Chain("outbound", .redirect, outbound), inbound.prerouting]
     if isOfContainer {
-      let replies = inbound.output + Rule.markReplies(to: PrivateNetwork.mark) + [HoldRules.restoreMark]
+      let replies = inbound.output + Rule.markReplies(to: PrivateNetwork.mark) + [HoldRules.untagDirect]
       chains += firewallView + [Chain("replies", .reroute, replies + ["\(Self.isTranslated) goto as_redirected"])]
+      chains.append(Chain("datagram_zones", .beforeConntrack, datagramZones))
       // A container in several networks has sent from the address of its first.
       chains.append(Chain("datagrams", .masquerade, ["ct original ip daddr \(Self.virtualV4) meta l4proto != tcp masquerade"]))
     }
@@ -68,9 +69,14 @@ public struct NamespaceRules: Equatable, Sendable {
   private static let otherDatagrams: String = "ip daddr \(virtualV4) meta l4proto != tcp drop"
 
   /// Also the queries for a name server that is a service.
-  private var datagrams: [String] {
-    let targets = datagramTargets.filter { !$0.key.isV6 && !$0.value.isV6 }.map { "\($0.key) : \($0.value)" }.sorted()
-    return targets.isEmpty ? [] : ["meta l4proto != tcp dnat ip to ip daddr map { \(targets.joined(separator: ", ")) }"]
+  private var datagrams: [String] { forDatagrams("dnat ip to") { "\($0)" } }
+
+  /// A conntrack entry keeps its translation while datagrams flow. With a zone for each target, a new one gets new entries.
+  private var datagramZones: [String] { forDatagrams("ct original zone set") { "\(0x8000 | FNV1a.hash($0.bytes) & 0x7FFF)" } }
+
+  private func forDatagrams(_ statement: String, _ value: (_ target: IPAddress) -> String) -> [String] {
+    let entries = datagramTargets.filter { !$0.key.isV6 && !$0.value.isV6 }.map { "\($0.key) : \(value($0.value))" }.sorted()
+    return entries.isEmpty ? [] : ["meta l4proto != tcp \(statement) ip daddr map { \(entries.joined(separator: ", ")) }"]
   }
 
   /// Shows a container's own firewall the first packet of a redirected call as it was sent. A kill switch would drop it otherwise: it

@@ -52,7 +52,8 @@ struct Chain: Hashable {
   enum Hook: String {
     /// Ahead of Docker's and iptables' NAT at -100: the first translation decides.
     case redirect = "nat hook output priority -110"
-    case beforeConntrack = "filter hook output priority raw"
+    /// A packet whose mark changes here is routed anew.
+    case beforeConntrack = "route hook output priority raw"
     case masquerade = "nat hook postrouting priority srcnat"
     /// Between NAT and the firewall.
     case afterRedirect = "filter hook output priority -90"

@@ -57,6 +57,10 @@ public final class WorkloadAddresses: Sendable {
         aliases[Alias(namespace: facts.namespace, name: name), default: []].insert(service)
       }
     }
+    // A service shares its own name with those that have it as an alias.
+    for service in snapshot.services where !aliases.isEmpty {
+      aliases[Alias(namespace: service.namespace, name: service.name)]?.insert(service.name)
+    }
     self.snapshot = snapshot
     self.workloads = workloads
     self.containers = containers

@@ -22,7 +22,8 @@ struct ProjectAddresses {
     wanted = Set(services.keys)
     if !wanted.isEmpty, .now >= nextLook { look(plan) }
     let known = services.compactMap { name, replicas in
-      addresses[name].map { ($0, replicas.sorted { $0.name < $1.name }.flatMap(\.extras.addresses)) }
+      let readyFirst = replicas.sorted { ($0.condition == nil ? 0 : 1, $0.name) < ($1.condition == nil ? 0 : 1, $1.name) }
+      return addresses[name].map { ($0, readyFirst.flatMap(\.extras.addresses)) }
     }
     return Dictionary(known, uniquingKeysWith: +)
   }

@@ -10,7 +10,7 @@ public final class SYNQueue: Sendable {
     case drop = 0
     case accept = 0x6D65_7301
     case reset, unreachable
-    /// The connection is not redirected.
+    /// The connection is not redirected. Its SYN passes the chain that has queued it once more.
     case direct
   }
 
@@ -65,5 +65,7 @@ public final class SYNQueue: Sendable {
     cl_queue_unbind(descriptor, number)
   }
 
-  private func decide(_ id: UInt32, _ verdict: Verdict) { _ = cl_queue_verdict(descriptor, number, id, verdict.rawValue) }
+  private func decide(_ id: UInt32, _ verdict: Verdict) {
+    _ = cl_queue_verdict(descriptor, number, id, verdict.rawValue, verdict == .direct)
+  }
 }

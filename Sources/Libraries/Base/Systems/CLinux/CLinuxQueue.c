@@ -147,9 +147,9 @@ int cl_queue_receive(int fd, uint32_t *id, struct sockaddr_storage *source, stru
   return 0;
 }
 
-int cl_queue_verdict(int fd, uint16_t queue, uint32_t id, uint32_t mark) {
+int cl_queue_verdict(int fd, uint16_t queue, uint32_t id, uint32_t mark, bool repeats) {
   request request = {0};
-  struct nfqnl_msg_verdict_hdr verdict = {.verdict = htonl(mark ? NF_ACCEPT : NF_DROP), .id = htonl(id)};
+  struct nfqnl_msg_verdict_hdr verdict = {.verdict = htonl(repeats ? NF_REPEAT : mark ? NF_ACCEPT : NF_DROP), .id = htonl(id)};
   begin_message(&request, NFNL_SUBSYS_QUEUE << 8 | NFQNL_MSG_VERDICT, 0, AF_UNSPEC, queue);
   add(&request, NFQA_VERDICT_HDR, &verdict, sizeof verdict);
   if (mark) add_number(&request, NFQA_MARK, mark);

@@ -41,7 +41,9 @@ struct EngineNames {
       }
       let neighbours = addresses.filter { network.container?.isOnLink($0) == true }
       let isOwn = neighbours.contains { network.container?.own.contains($0) == true }
-      let isOther = !neighbours.isEmpty && !neighbours.contains { isEndpoint($0, of: service, seenBy: workload) }
+      // An alias holds only on some networks. On the others, its name may be one of the site's.
+      let meant = question.name == service ? neighbours : addresses
+      let isOther = !meant.isEmpty && !meant.contains { isEndpoint($0, of: service, seenBy: workload) }
       then(isOwn || isOther ? server : nil)
     }
   }

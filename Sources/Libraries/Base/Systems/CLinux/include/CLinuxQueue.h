@@ -19,7 +19,7 @@ void cl_queue_unbind(int fd, uint16_t queue);
 int cl_queue_receive(int fd, uint32_t *id, struct sockaddr_storage *source, struct sockaddr_storage *destination);
 
 /// Lets a packet go on with a mark, or drops it where that is 0.
-int cl_queue_verdict(int fd, uint16_t queue, uint32_t id, uint32_t mark);
+int cl_queue_verdict(int fd, uint16_t queue, uint32_t id, uint32_t mark, bool repeats);
 
 /// Appends iptables' `NFQUEUE --queue-bypass` to a chain of an `ip` or `ip6` table, which nft(8) has no words for.
 int cl_queue_add_compatible_rule(int nftables_fd, bool is_v6, const char *table, const char *chain, uint16_t queue);
