@@ -80,7 +80,7 @@ def test_a_later_port_is_guarded_and_top_names_a_follower_that_is_stopped(site):
     host.run("podman exec db busybox httpd -p 7000")
     assert not host.succeeds(f"curl -sm 60 {host.json('podman inspect db')[0]['NetworkSettings']['IPAddress']}:7000")
     assert status_at(host, "db:7000") == "404"
-    assert "7000" not in host.run("mesh-node top; mesh-node check", check=False).stdout
+    assert "open_port" not in host.problems()
     host.run("systemctl stop mesh-container@db")
     eventually(lambda: "unit does not answer" in host.problems().get("attached_container", ""), "top names the unit", 120)
     host.run("mesh-node detach --all; podman rm -f db")

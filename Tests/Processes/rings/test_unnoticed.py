@@ -11,6 +11,18 @@ from mesh import eventually
 
 DENY_SECRET = ("AuthorizationPolicy", "secret", {"action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/secret"]}}]}]})
 SECOND_ADDRESS = "192.0.2.111"
+ATTACH_API = "mesh-node attach api.service --port 9000 --port tcp=9001 --now"
+GREETS = """
+import socket
+server = socket.socket()
+server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+server.setsockopt({option})
+server.bind(("", 41000))
+server.listen()
+while True:
+    with server.accept()[0] as connection:
+        connection.sendall(b"hello")
+"""
 READS_TO_THE_END = """
 import socket, sys
 connection = socket.create_connection((sys.argv[1], 7400))
@@ -75,7 +87,23 @@ def test_the_port_of_another_program_is_left_alone(lab):
         assert outside_calls(f"{N2}:41000")["name"] == "other"
         eventually(lambda: lab.n1.succeeds(as_unit("web", f"{CURL} {N2}:41000")), "web reaches it by its address")
         assert not lab.n1.succeeds(as_unit("web", f"{CURL} api:41000"))
+        assert is_refused(lab.n1.run(as_unit("web", f"{CURL} {N2}:41002"), check=False))
+        assert "connection refused" in lab.n1.run(as_unit("web", "curl -s --noproxy '*' api:41002"), check=False).stdout.lower()
         assert not lab.n2.succeeds(as_unit("api", f"{CURL} api:41000"))
+
+
+@pytest.mark.parametrize("option", ["socket.SOL_IP, socket.IP_TRANSPARENT, 1", "socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b'eth0'"])
+def test_a_listener_with_a_socket_option_is_guarded_and_reached(lab, option):
+    lab.n2.write("/opt/option.py", GREETS.format(option=option))
+    greeting = f"timeout 30 bash -c 'cat </dev/tcp/{N2}/41000'"
+    lab.n2.run(f"{ATTACH_API} --fail-closed")
+    with running(lab.n2, "python3 /opt/option.py", 41000, part_of="api"):
+        assert shell(greeting).stdout == lab.n1.text(as_unit("web", greeting)) == "hello"
+        lab.n2.run("systemctl stop mesh-node")
+        assert shell(greeting, check=False).stdout == ""
+        lab.n2.run("systemctl start mesh-node")
+    lab.n2.run(ATTACH_API)
+    lab.n1.await_service("api", 2)
 
 
 def test_an_earlier_attachment_keeps_its_ports_and_top_names_the_open_ones(lab):
@@ -84,7 +112,7 @@ def test_an_earlier_attachment_keeps_its_ports_and_top_names_the_open_ones(lab):
         assert outside_calls(f"{N2}:41000")["name"] == "later"
         eventually(lambda: "open_port" in problems(lab.n2), "top names the port", 60)
         assert "41000, 41001" in problems(lab.n2)["open_port"]
-    lab.n2.run("mesh-node attach api.service --port 9000 --port tcp=9001 --now")
+    lab.n2.run(ATTACH_API)
     eventually(lambda: "open_port" not in problems(lab.n2), "top is content", 60)
 
 

@@ -109,7 +109,7 @@ public struct HostRules: Sendable {
     let selection = closed.filter(\.hasProcesses).map {
       "meta l4proto tcp \($0.settings.selector.match) goto closed_\($0.outboundPort)"
     }
-    let inbound = closed.flatMap(\.inbound).flatMap { $0.rules(["\(Rule.newConnection) socket transparent 0 \(Rule.reset)"]) }
+    let inbound = closed.flatMap(\.inbound).flatMap { $0.uncaptured(Rule.reset) }
     let refusals = closed.map { workload in
       let accepted = [HoldRules.acceptDirect] + Rule.acceptOutbound(workload.settings.exclusions)
       return Chain("closed_\(workload.outboundPort)", nil, accepted + ["meta l4proto tcp \(Rule.reset)"])

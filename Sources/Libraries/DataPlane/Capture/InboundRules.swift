@@ -4,6 +4,8 @@ import Networking
 struct InboundScope: Hashable, Sendable {
   /// Matches the packet's port or its socket.
   let match: String
+  /// Every listener of the network is in scope, and so also the node's own.
+  private(set) var includesNode: Bool = false
   let exclusions: Exclusions
 
   /// Nil without a port.
@@ -23,8 +25,10 @@ struct InboundScope: Hashable, Sendable {
     let spared = Set(except + exclusions.inboundPorts).sorted()
     let parts = [
       Rule.newConnection, only.map { "tcp dport \(Rule.set($0))" }, spared.isEmpty ? nil : "tcp dport != \(Rule.set(spared))",
-      group?.match ?? "socket transparent 0",
+      // Any value, since an application's listener may be transparent too.
+      group?.match ?? "socket transparent <= 1",
     ]
+    includesNode = group == nil
     match = parts.compactMap(\.self).joined(separator: " ")
     self.exclusions = exclusions
   }
@@ -38,6 +42,14 @@ struct InboundScope: Hashable, Sendable {
       return "\(block.family) saddr \(block) accept"
     }
     return (excluded + statements).map { "iif != \"lo\" \(match) \($0)" }
+  }
+
+  /// For a chain after the capture's: applies a statement to the new connections that have not been led to a node.
+  func uncaptured(_ statement: String) -> [String] {
+    rules(
+      ["socket transparent 0", "meta priority != \(InboundRules.capturedPriority)"].map {
+        "\(Rule.newConnection) \($0) \(statement)"
+      })
   }
 
   /// For the prerouting hook. A SYN that reuses a four-tuple finds the socket in TIME-WAIT, which has no owner, and the kernel then
@@ -54,6 +66,9 @@ struct InboundScope: Hashable, Sendable {
 /// the chosen socket afterwards. And DNAT to a captured port comes later. So the input hook reinjects the SYN of these through
 /// loopback, where TPROXY works; the connection's further packets find its socket by their addresses.
 struct InboundRules: Sendable {
+  /// On the packets that TPROXY has taken. Their socket does not tell, as an application's may be transparent too.
+  static let capturedPriority: String = "6d65:7305"
+
   /// The node's transparent connections to applications have a foreign source on loopback, too.
   private static let reinjected =
     "iif \"lo\" ct state untracked meta mark != \(TransparentProxy.mark) fib saddr type != local"
@@ -68,7 +83,9 @@ struct InboundRules: Sendable {
   }
 
   static func tproxy(v4: UInt16, v6: UInt16) -> [String] {
-    ["ip to 127.0.0.1:\(v4)", "ip6 to [::1]:\(v6)"].map { "fib daddr type local tproxy \($0) accept" }
+    ["ip to 127.0.0.1:\(v4)", "ip6 to [::1]:\(v6)"].map {
+      "fib daddr type local tproxy \($0) meta priority set \(capturedPriority) accept"
+    }
   }
 
   var prerouting: Chain {
@@ -90,7 +107,10 @@ struct InboundRules: Sendable {
     let reinjection = "dup to \(family == .ip6 ? "::1" : "127.0.0.1") device \"lo\" tcp dport set 0 accept"
     let actions = (reinjects ? [reinjection] : []) + [Rule.reset]
     let rules = captured.flatMap { scope in
-      scope.rules(scope.looksAtSockets ? actions : actions.flatMap { action in isMissed.map { "\($0) \(action)" } }, in: family)
+      let signs = scope.includesNode ? isMissed.prefix(1) : isMissed[...]
+      return scope.rules(
+        scope.looksAtSockets && !scope.includesNode ? actions : actions.flatMap { action in signs.map { "\($0) \(action)" } },
+        in: family)
     }
     return Chain("missed", .afterFirewall, rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
   }

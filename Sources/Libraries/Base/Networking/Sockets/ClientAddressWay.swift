@@ -26,14 +26,18 @@ public final class ClientAddressWay: Sendable {
     closed.withLock { $0.filter { now - $0.value < SocketLimits.closedWayReportedFor }.map(\.key) }
   }
 
-  /// Begins to connect. Nil where a firewall stops this client's address.
-  func connect(to address: SocketAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Socket? {
+  /// Begins to connect. Nil where a firewall stops this client's address, or the server cannot answer it by loopback.
+  func connect(to address: SocketAddress, as client: IPAddress, among listeners: ListenerTable?, make: MakeSocket)
+    throws(SystemError) -> Socket?
+  {
     let now = EventLoop.monotonicNow()
     if let found = closed.withLock({ $0[client] }), now - found < SocketLimits.closedWayKnownFor { return nil }
     let socket = try Self.connect(to: address, as: client, make: make)
     // Over loopback the kernel completes a handshake within `connect`, unless the server refuses it or is behind with accepting.
     if Self.isEstablished(socket, within: .zero) { return socket }
-    guard let server = address.ip, !isOpen(to: server, as: client, at: now, make: make),
+    guard let server = address.ip, let port = address.port else { return socket }
+    if listeners?.entries(port: port)?.contains(where: { $0.isBoundToDevice && $0.accepts(at: server) }) == true { return nil }
+    guard !isOpen(to: server, as: client, at: now, make: make),
       !Self.isEstablished(socket, within: .zero)
     else { return socket }
     return nil

@@ -11,6 +11,8 @@ public final class ListenerTable: Sendable {
     public let controlGroup: UInt64
     public let user: uid_t
     let isV6Only: Bool
+    /// By `SO_BINDTODEVICE`.
+    let isBoundToDevice: Bool
 
     /// Whether it gets the connections to an address of its network.
     public func accepts(at called: IPAddress) -> Bool {
@@ -91,6 +93,7 @@ public final class ListenerTable: Sendable {
     }
     return Entry(
       address: address.unmapped, port: UInt16(bigEndian: Netlink.word(message.dropFirst(4))), controlGroup: group ?? 0,
-      user: Netlink.long(message.dropFirst(64)), isV6Only: Netlink.value(at: [v6OnlyAttribute], in: attributes)?.first == 1)
+      user: Netlink.long(message.dropFirst(64)), isV6Only: Netlink.value(at: [v6OnlyAttribute], in: attributes)?.first == 1,
+      isBoundToDevice: Netlink.long(message.dropFirst(40)) != 0)
   }
 }

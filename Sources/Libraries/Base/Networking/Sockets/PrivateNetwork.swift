@@ -122,7 +122,7 @@ public final class PrivateNetwork: Sendable {
   func connect(port: UInt16, as client: IPAddress) throws(SystemError) -> Socket {
     let server = address(ofPort: port, for: client)
     guard client.isV6 == server.isV6, hasRoute(to: client),
-      let socket = try clientAddresses.connect(to: .ip(server, port: port), as: client, make: makeSocket)
+      let socket = try clientAddresses.connect(to: .ip(server, port: port), as: client, among: listeners, make: makeSocket)
     else { return try connect(port: port, from: nil) }
     return socket
   }

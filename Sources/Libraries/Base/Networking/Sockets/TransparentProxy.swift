@@ -12,7 +12,8 @@ public enum TransparentProxy {
     if let inside = address.ip.flatMap(PrivateNetworks.at), let port = address.port {
       return try inside.connect(port: port, as: client)
     }
-    guard let socket = try ClientAddressWay.ofThisHost.connect(to: address, as: client, make: makeSocket) else {
+    guard let socket = try ClientAddressWay.ofThisHost.connect(to: address, as: client, among: .ofThisHost, make: makeSocket)
+    else {
       return try Socket.connect(to: address)
     }
     return socket

@@ -35,7 +35,7 @@ public struct ContainerGuard: Sendable {
   /// Lets pass only the connections that the rules of capture have led to the node.
   var seal: PacketTable {
     let scope = sealsOtherPorts ? InboundScope(listenersOf: nil, exclusions) : InboundScope(ports: ports, exclusions)
-    let inbound = scope?.rules(["\(Rule.newConnection) socket transparent 0 drop"]) ?? []
+    let inbound = scope?.uncaptured("drop") ?? []
     let redirected = Rule.set(PrivateNetwork.Port.calls + PrivateNetwork.Port.longNames)
     var outbound = ["meta mark \(PrivateNetwork.mark) accept", HoldRules.acceptDirect, "fib daddr type local accept"]
     outbound.append("ct status dnat meta l4proto tcp ct reply proto-src \(redirected) accept")

@@ -45,7 +45,7 @@ struct InboundAdmission {
     let workload = snapshot.localWorkloads[target.localWorkload]
     guard target.isUndeclared else { return (workload.address, target.port) }
     let address = (newer ?? state).otherPorts.address(ofPort: target.port, of: workload, at: target.localWorkload)
-    // The kernel refuses a connection to port 0 as it does at a closed port.
+    // The connector refuses port 0 as the kernel does a closed port.
     return address.map { ($0, target.port) } ?? (workload.address, 0)
   }
 

@@ -39,7 +39,14 @@ struct NameResponder {
         request, isDatagram: isDatagram, to: asked, from: asked == nil ? nil : network, worker, then: then)
     }
     guard let question = DNSQuestion(message) else { return forward(message, then: send) }
-    let name = local?.service(aliased: question.name, in: snapshot, worker.state.workloadAddresses.value) ?? question.name
+    var name = question.name
+    // Only the engine knows aliases. Its own queries to the site's servers are captured too.
+    if let service = local?.service(aliased: name, in: snapshot, worker.state.workloadAddresses.value),
+      let asked = server()?.ip,
+      asked.isLoopback || network?.container?.isOnLink(asked) == true
+    {
+      name = service
+    }
     // A container asks for a short name as it is, so a name in the site's domain means the site's server.
     let searchDomains = network == nil ? host.searchDomains : []
     switch MeshZone(table: table, in: snapshot).answer(to: name, question.kind, searchDomains: searchDomains) {

@@ -169,13 +169,14 @@ extension DownstreamConnectionInfo {
   func followReplacement(in cluster: Cluster, of snapshot: MeshSnapshot, from source: Int?, isRequest: Bool) -> Bool {
     guard callsWorkload, let index = cluster.service, snapshot.services[index].isInReplacement else { return true }
     let pinned = cluster.endpoints.first { $0.key == pinnedEndpoint }
-    if isRequest, source.map({ snapshot.localWorkloads[$0].ownService }) != index {
-      if pinned?.health != .healthy { pinnedEndpoint = nil }
-      return true
-    }
     let container = pinned.flatMap { IPAddress($0.address) }.flatMap(PrivateNetworks.at)?.container
-    guard let container, let called = localAddress.ip?.unmapped else { return true }
-    return container.own.contains(called) || !container.formerAddresses.contains(called)
+    let called = localAddress.ip?.unmapped ?? .any
+    let isFormer = container?.formerAddresses.contains(called) == true
+    guard isRequest, source.map({ snapshot.localWorkloads[$0].ownService }) != index else {
+      return !isFormer || container?.own.contains(called) == true
+    }
+    if pinned?.health != .healthy, isFormer || pinned?.health != .unhealthy { pinnedEndpoint = nil }
+    return true
   }
 
   /// A caller that named one endpoint gets no other, unless its route leads to a cluster without that endpoint.

@@ -90,6 +90,7 @@ extension UpstreamConnector {
       guard let foreign = worker.state.foreign else { throw .unreachable }
       return try foreign.connect(to: route)
     }
+    guard address.ip == nil || address.port != 0 else { throw .refused }
     let inside = origin.network.flatMap(PrivateNetworks.at)
     // A container that has just left the mesh must not get the host's reach either.
     if origin.network != nil, inside == nil { throw .unreachable }
