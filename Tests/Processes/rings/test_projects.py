@@ -37,6 +37,7 @@ SURVEYS = {
     }}),
     "internal_network": ("sandbox", {"jail": {
         "http://api:5001": "api sees jail@inner",
+        "http://cache.shop.test:5001": "api sees jail@inner",
         "name://job_runner": "unknown",
         "name://jobs": "unknown",
         "name://sandbox-job_runner-1": "unknown",
@@ -46,6 +47,8 @@ SURVEYS = {
         "http://jail:8194": "jail sees api@inner",
         "http://job_runner:5002": "runner sees api@default",
         "http://db.shop.test:8080": "site sees host",
+    }, "job_runner": {
+        "http://cache.shop.test:8080": "site sees host",
     }}),
     "forward_proxy": ("sandbox", {"jail": {
         "proxy://gate:3128/db.shop.test:8080": "site sees host",

@@ -107,10 +107,9 @@ struct InboundRules: Sendable {
     let reinjection = "dup to \(family == .ip6 ? "::1" : "127.0.0.1") device \"lo\" tcp dport set 0 accept"
     let actions = (reinjects ? [reinjection] : []) + [Rule.reset]
     let rules = captured.flatMap { scope in
-      let signs = scope.includesNode ? isMissed.prefix(1) : isMissed[...]
-      return scope.rules(
-        scope.looksAtSockets && !scope.includesNode ? actions : actions.flatMap { action in signs.map { "\($0) \(action)" } },
-        in: family)
+      // A control group's own socket is sign enough.
+      let signs = scope.includesNode ? [isMissed[0]] : scope.looksAtSockets ? [""] : isMissed
+      return scope.rules(actions.flatMap { action in signs.map { "\($0) \(action)" } }, in: family)
     }
     return Chain("missed", .afterFirewall, rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
   }

@@ -97,8 +97,7 @@ final class ContainerFollower {
     for (process, old) in followed where old.child?.poll() != nil {
       followed[process] = Followed(
         container: old.container, since: old.since, isUnheld: old.isUnheld, lastCaptured: old.lastCaptured,
-        wasHealthy: old.wasHealthy,
-        nextAttempt: .now + Self.tick)
+        wasHealthy: old.wasHealthy, nextAttempt: .now + Self.tick)
     }
   }
 
@@ -170,7 +169,7 @@ final class ContainerFollower {
     }
     for one in followed.values { predecessors.note(one.container, isStopping: one.isStopping) }
     neighbours = addresses.neighbours(
-      among: followed.values.filter { $0.report.isRegistered && !$0.isStopping }.map(\.container), plan)
+      among: followed.values.filter { $0.child != nil && !$0.isStopping }.map(\.container), plan)
   }
 
   private func updatePredecessors() {

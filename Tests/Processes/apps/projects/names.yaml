@@ -13,7 +13,7 @@ services:
     <<: *peer
     container_name: finder.names_search
     hostname: seeker
-    environment: {NAME: search, PORTS: "http:9200"}
+    environment: {NAME: search, PORTS: "http:9200", TRANSPARENT: as HAProxy can be}
     expose: ["9200"]
   reader:
     <<: *peer

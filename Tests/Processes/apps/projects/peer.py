@@ -58,6 +58,8 @@ def serve() -> None:
         kind, port = place.split(":")
         listener = socket.socket(socket.AF_INET if host else socket.AF_INET6, socket.SOCK_DGRAM if kind == "udp" else socket.SOCK_STREAM)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if "TRANSPARENT" in os.environ:
+            listener.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
         listener.bind((host, int(port)))
         if kind != "udp":
             listener.listen(256)

@@ -9,7 +9,7 @@ services:
   api:
     <<: *peer
     environment: {NAME: api, PORTS: "http:5001"}
-    networks: [default, inner]
+    networks: {default: {}, inner: {aliases: [cache.shop.test]}}
   job_runner:
     <<: *peer
     environment: {NAME: runner, PORTS: "http:5002"}

@@ -42,8 +42,7 @@ struct NameResponder {
     var name = question.name
     // Only the engine knows aliases. Its own queries to the site's servers are captured too.
     if let service = local?.service(aliased: name, in: snapshot, worker.state.workloadAddresses.value),
-      let asked = server()?.ip,
-      asked.isLoopback || network?.container?.isOnLink(asked) == true
+      let asked = server()?.ip, asked.isLoopback || network?.container?.isOnLink(asked) == true
     {
       name = service
     }

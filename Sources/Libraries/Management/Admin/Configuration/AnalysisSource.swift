@@ -42,7 +42,7 @@ struct AnalysisSource {
       imported[ExportedService.host(workload.service ?? "", in: workload.namespace), default: []].insert(
         Self.mapping(workload.labels))
     }
-    let services = snapshot.services.filter {
+    let services = snapshot.services.filter { !$0.isUnlisted }.filter {
       $0.origin == .registration || $0.origin == .serviceImport && ExportedService.wholeHost(of: $0.host) == nil
     }.sorted {
       $0.precedes($1)

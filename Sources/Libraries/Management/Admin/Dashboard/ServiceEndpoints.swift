@@ -36,7 +36,7 @@ struct ServiceEndpoints {
         found[service, default: []].append(Place(endpoint, snapshot))
       }
     }
-    for index in snapshot.servicesInOrder {
+    for index in snapshot.servicesInOrder where !snapshot.services[index].isUnlisted {
       let service = snapshot.services[index]
       let party = CallParty(service.isExternal ? .outside : .service, namespace: service.namespace, name: service.name)
       let all: [Place] = (found[index] ?? []).sorted {

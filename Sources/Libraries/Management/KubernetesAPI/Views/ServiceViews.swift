@@ -10,7 +10,9 @@ struct ServiceViews {
   let stored: [ObjectName: StoredObject]
 
   private var compiled: [Service] {
-    mesh.snapshot?.services.filter { $0.origin != .serviceEntry && $0.origin != .serviceImport && !$0.isExternal }.sorted {
+    mesh.snapshot?.services.filter {
+      $0.origin != .serviceEntry && $0.origin != .serviceImport && !$0.isExternal && !$0.isUnlisted
+    }.sorted {
       $0.precedes($1)
     } ?? []
   }
