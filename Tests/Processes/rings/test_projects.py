@@ -249,3 +249,13 @@ def test_the_workload_of_a_removed_container_goes(site, start):
     project.compose("rm --stop --force app")
     eventually(lambda: "updates-app-1" not in site.front.text("mesh-node workloads -n updates"), "it is no longer listed", 120)
     assert not project.call("client", ["http://app:8000"], ["http://app:8000"])[0].startswith("app sees")
+
+
+def test_the_node_stops_after_the_engine(site):
+    """As at a shutdown, when containers still make their last calls."""
+    host = site.front
+    host.run("systemctl stop docker docker.socket mesh-node")
+    engine_ended = int(host.text("systemctl show -P InactiveEnterTimestampMonotonic docker"))
+    node_was_told = int(host.text("systemctl show -P ActiveExitTimestampMonotonic mesh-node"))
+    host.run("systemctl start mesh-node docker")
+    assert 0 < engine_ended <= node_was_told
