@@ -40,7 +40,7 @@ extension Command {
         .value("forward", "PORT=HOST:PORT", "open PORT on the node, and forward its connections to HOST:PORT; repeatable"),
       ]),
     CommandOption.section(
-      "health check (default: the listening socket with capture, else a TCP connection)",
+      "health check (default: whether the port is open)",
       [
         .value("health-path", "PATH", "request this path by HTTP or HTTPS; 2xx and 3xx are healthy"),
         .value(

@@ -94,6 +94,7 @@ private struct Scene {
     "RateLimitActor.lend(_:)", "ReachabilityActor.connectBack()", "CredentialActor.token(_:_:)", "CredentialActor.secrets(_:)",
     "LoginActor.key(_:)", "LoginActor.refresh(_:_:)", "LoginActor.revoke(_:_:)", "LoginActor.revoked(_:_:)",
     "ModuleActor.meshWidePart(_:_:)", "RelayActor.awaitRouting(_:)", "ReachabilityActor.doubt()",
+    "ProxyActor.portOwner(at:)",
   ]
 
   private func remoteCalls(to node: NodeName) async throws {

@@ -164,6 +164,7 @@ def test_a_call_works_where_a_firewall_drops_the_callers_address(lab):
     eventually(lambda: "client_address" in problems(lab.n2), "top says that the application does not see its caller", 60)
     assert OUTSIDE in problems(lab.n2)["client_address"]
     lab.n2.run("nft delete table ip site")
+    eventually(lambda: outside_calls(f"{N2}:9000")["client"] == OUTSIDE, "the application sees its caller again", 90)
 
 
 def test_a_firewall_that_stops_capture_is_named_by_attach_check_and_top(lab):

@@ -202,6 +202,8 @@ public enum ProxyLimits {
   static let firstBytesOfCaptured: Duration = .seconds(1)
   /// How long a server's connection is kept for a captured client whose SYN has gone on. One that has given up never arrives.
   static let heldClientArrival: Duration = .seconds(2)
+  /// How long a connection to an application is reused that was made from the node's address instead of the client's.
+  static let hiddenClientConnection: Duration = .seconds(10)
   /// How long a connection to an undeclared port of another host waits for that host's node to say who listens there.
   static let portOwnerTimeout: Duration = .seconds(1)
   /// How long the answer holds, so that a client with many connections asks once a second.

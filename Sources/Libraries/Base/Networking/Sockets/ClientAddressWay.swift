@@ -26,12 +26,17 @@ public final class ClientAddressWay: Sendable {
     closed.withLock { $0.filter { now - $0.value < SocketLimits.closedWayReportedFor }.map(\.key) }
   }
 
+  /// Whether the way has lately been found closed for this client.
+  func isClosed(for client: IPAddress, at now: Instant) -> Bool {
+    closed.withLock { $0[client] }.map { now - $0 < SocketLimits.closedWayKnownFor } ?? false
+  }
+
   /// Begins to connect. Nil where a firewall stops this client's address, or the server cannot answer it by loopback.
   func connect(to address: SocketAddress, as client: IPAddress, among listeners: ListenerTable?, make: MakeSocket)
     throws(SystemError) -> Socket?
   {
     let now = EventLoop.monotonicNow()
-    if let found = closed.withLock({ $0[client] }), now - found < SocketLimits.closedWayKnownFor { return nil }
+    if isClosed(for: client, at: now) { return nil }
     let socket = try Self.connect(to: address, as: client, make: make)
     // Over loopback the kernel completes a handshake within `connect`, unless the server refuses it or is behind with accepting.
     if Self.isEstablished(socket, within: .zero) { return socket }

@@ -19,6 +19,11 @@ public enum TransparentProxy {
     return socket
   }
 
+  /// Whether `connect` now uses this host's own address for that client.
+  public static func hides(_ client: IPAddress, from address: SocketAddress, at now: Instant) -> Bool {
+    (address.ip.flatMap(PrivateNetworks.at)?.clientAddresses ?? .ofThisHost).isClosed(for: client, at: now)
+  }
+
   /// Makes one such connection to a listener of its own, and notes the result in `ClientAddressWay.ofThisHost`.
   public static func tryWay(to server: IPAddress, as client: IPAddress, at now: Instant) {
     _ = ClientAddressWay.ofThisHost.isOpen(to: server, as: client, at: now, make: makeSocket)

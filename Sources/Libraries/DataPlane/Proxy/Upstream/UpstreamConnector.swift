@@ -20,13 +20,14 @@ struct UpstreamConnector {
       idle.close()
       guard mayConnect(key, policy, load, limits) else { return nil }
     }
-    let terms = UpstreamTerms(policy, load, limits)
+    var terms = UpstreamTerms(policy, load, limits)
     worker.counters.upstreamConnects += 1
     worker.counters.upstreamConnections += 1
     worker.upstreams.opened(key)
     do throws(ProxyError.ConnectFailure) {
       let stream = try upstreamStream(
         to: address, security, state, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: origin)
+      shorten(&terms, ofConnectionTo: address, security)
       let connection = HTTP1Upstream(stream, to: address, key: key, terms: terms, worker: worker)
       connection.preface = preface
       return connection
@@ -34,6 +35,14 @@ struct UpstreamConnector {
       upstreamClosed(key, terms)
       throw error
     }
+  }
+
+  /// A connection that lacks its client's address must not outlast the firewall's rule in a pool.
+  private func shorten(_ terms: inout UpstreamTerms, ofConnectionTo address: SocketAddress, _ security: UpstreamSecurity) {
+    guard case .transparent(let client) = security, TransparentProxy.hides(client, from: address, at: worker.loop.now) else {
+      return
+    }
+    terms.maxDuration = min(terms.maxDuration ?? ProxyLimits.hiddenClientConnection, ProxyLimits.hiddenClientConnection)
   }
 
   /// Counts a connection wherever there is a limit; false, and nothing counted, when one is reached.
@@ -85,6 +94,7 @@ struct UpstreamConnector {
       do throws(ProxyError.ConnectFailure) {
         let stream = try upstreamStream(
           to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: origin)
+        shorten(&terms, ofConnectionTo: address, security)
         let connection = HTTP2UpstreamConnection(
           stream, to: address, by: security.siteRoute, key: key, terms: terms, worker: worker)
         connection.preface = preface
