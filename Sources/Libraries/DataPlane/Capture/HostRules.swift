@@ -80,7 +80,8 @@ public struct HostRules: Sendable {
   /// Leads traffic to the node, and goes with it. It repeats the base table's refusal of plain text, which a flush would lift.
   func ownedTables(named name: String) -> Ruleset {
     let selection = workloads.filter(\.hasProcesses).map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
-    let inbound = InboundRules(workloads.flatMap(\.inbound), v4: Self.inboundPort, v6: Self.inboundPort)
+    let inbound = InboundRules(
+      workloads.flatMap(\.inbound), refusing: workloads.flatMap(\.strict), v4: Self.inboundPort, v6: Self.inboundPort)
     let hooked = [
       Chain(
         "outbound", .redirect,

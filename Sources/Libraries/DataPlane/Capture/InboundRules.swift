@@ -74,11 +74,14 @@ struct InboundRules: Sendable {
     "iif \"lo\" ct state untracked meta mark != \(TransparentProxy.mark) fib saddr type != local"
 
   private let captured: [InboundScope]
+  /// The input hook refuses these by their socket, which TPROXY would replace with the node's.
+  private let refused: [InboundScope]
   private let tproxy: [String]
 
   /// - Parameters: `v4` and `v6` are the ports of the node's listeners on loopback.
-  init(_ captured: [InboundScope], v4: UInt16, v6: UInt16) {
+  init(_ captured: [InboundScope], refusing refused: [InboundScope] = [], v4: UInt16, v6: UInt16) {
     self.captured = captured
+    self.refused = refused.filter(\.looksAtSockets)
     tproxy = Self.tproxy(v4: v4, v6: v6)
   }
 
@@ -89,9 +92,8 @@ struct InboundRules: Sendable {
   }
 
   var prerouting: Chain {
-    Chain(
-      "inbound", .prerouting,
-      InboundScope.endTimeWait(for: captured) + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy))
+    let rules = refused.flatMap { $0.rules(["accept"]) } + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy)
+    return Chain("inbound", .prerouting, InboundScope.endTimeWait(for: captured) + rules)
   }
 
   /// For the output hook: the kernel answers the original of a reinjected SYN with a reset from port 0.
