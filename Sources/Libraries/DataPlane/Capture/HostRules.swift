@@ -88,6 +88,7 @@ public struct HostRules: Sendable {
         workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
       inbound.prerouting,
       Chain("strict", .input, inboundRefusals),
+      Chain("keep_source", .beforeMasquerade, markReplies.isEmpty ? [] : Self.keepSource),
       Chain("replies", .reroute, inbound.output + markReplies + (workloads.isEmpty ? [] : [HoldRules.untagDirect])),
     ]
     let table = PacketTable(
@@ -143,6 +144,11 @@ public struct HostRules: Sendable {
     let outbound = (workloads.isEmpty ? [] : ["ip daddr 127.0.0.1", "ip6 daddr ::1"]).map { "\($0) tcp dport \(ports)" }
     let egress = workloads.flatMap(\.egressListeners).compactMap(Rule.match(listener:))
     return Chain("outbound_ports", nil, (outbound + egress).map { "\($0) \(Rule.reset)" })
+  }
+
+  /// An engine would masquerade the node's connection from a container's address. Only a translation ends the search for one.
+  private static let keepSource: [String] = ["ip", "ip6"].map {
+    "oif \"lo\" meta mark \(TransparentProxy.mark) snat \($0) to \($0) saddr"
   }
 
   private var inboundRefusals: [String] {

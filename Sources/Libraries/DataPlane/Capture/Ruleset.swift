@@ -54,6 +54,8 @@ struct Chain: Hashable {
     case redirect = "nat hook output priority -110"
     /// A packet whose mark changes here is routed anew.
     case beforeConntrack = "route hook output priority raw"
+    /// Ahead of Docker's masquerading.
+    case beforeMasquerade = "nat hook postrouting priority 90"
     case masquerade = "nat hook postrouting priority srcnat"
     /// Between NAT and the firewall.
     case afterRedirect = "filter hook output priority -90"
