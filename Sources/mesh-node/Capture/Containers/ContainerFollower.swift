@@ -80,7 +80,8 @@ final class ContainerFollower {
       log(reasons + unexposed.map(\.text))
       if .now >= nextReport { tellNode(besides: unexposed) }
       let sockets = unread + followed.values.flatMap { [$0.link, $0.waiting] }.compactMap(\.self)
-      Signals.wait(on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: Self.tick)
+      Signals.wait(
+        on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: min(Self.tick, addresses.pause))
     }
     tellNode([])
     var children = followed.values.compactMap(\.child) + predecessors.children
@@ -168,8 +169,9 @@ final class ContainerFollower {
       followed[process] = nil
     }
     for one in followed.values { predecessors.note(one.container, isStopping: one.isStopping) }
+    let serving = followed.values.filter { $0.child != nil && !$0.isStopping }
     neighbours = addresses.neighbours(
-      among: followed.values.filter { $0.child != nil && !$0.isStopping }.map(\.container), plan)
+      among: serving.map(\.container), registered: serving.count(where: \.report.isRegistered), plan)
   }
 
   private func updatePredecessors() {

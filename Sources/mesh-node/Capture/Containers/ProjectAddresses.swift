@@ -4,18 +4,25 @@ import Capture
 /// The virtual addresses of a project's services. What is not TCP has to be led from those to a container.
 struct ProjectAddresses {
   /// A service keeps its address, so only a new one is a reason to ask sooner.
-  private static let intervals: ClosedRange<Duration> = .milliseconds(250)...Duration.seconds(30)
+  private static let intervals: ClosedRange<Duration> = .milliseconds(25)...Duration.seconds(30)
 
   private var addresses: [String: String] = [:]
+  private var registered: Int = 0
   private var wanted: Set<String> = []
   private var interval: Duration = intervals.lowerBound
   private var nextLook: ContinuousClock.Instant = .now
 
+  /// A name leads to its virtual address as soon as it has one, and datagrams are lost until that is known here.
+  var pause: Duration { wanted.isEmpty ? Self.intervals.upperBound : max(.zero, nextLook - .now) }
+
   /// See `FollowerSocket.Order.neighbours`.
-  mutating func neighbours(among containers: [EngineContainer], _ plan: ContainerPlan) -> [String: [String]]? {
+  ///
+  /// - Parameter registered: how many of them are workloads. A service gets its address soon after its first.
+  mutating func neighbours(among containers: [EngineContainer], registered: Int, _ plan: ContainerPlan) -> [String: [String]]? {
     guard plan.isOfProject else { return nil }
     let services = Dictionary(grouping: containers.filter { !ComposeProject.isOneOff($0) }, by: plan.service)
-    if !wanted.isSuperset(of: services.keys) {
+    let hasNewWorkload = exchange(&self.registered, with: registered) < registered
+    if !wanted.isSuperset(of: services.keys) || hasNewWorkload && !wanted.isSubset(of: addresses.keys) {
       interval = Self.intervals.lowerBound
       nextLook = .now
     }
@@ -34,7 +41,7 @@ struct ProjectAddresses {
       }
       addresses = Dictionary(own) { first, _ in first }
     }
-    interval = wanted.isSubset(of: addresses.keys) ? Self.intervals.upperBound : min(interval * 2, Self.intervals.upperBound)
+    interval = wanted.isSubset(of: addresses.keys) ? Self.intervals.upperBound : min(interval * 1.25, Self.intervals.upperBound)
     nextLook = .now + interval
   }
 }
