@@ -4,7 +4,7 @@ import Networking
 
 /// A feature of the kernel that capturing uses.
 public enum CaptureFeature: CaseIterable, Sendable {
-  case redirect, ownedTables, controlGroups, tproxy, conntrackZones, dup
+  case redirect, addressTranslation, ownedTables, controlGroups, tproxy, conntrackZones, dup
 
   public enum Support: Hashable, Sendable {
     case available, missing, noLibrary
@@ -14,6 +14,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
   public var summary: String {
     switch self {
     case .redirect: "nftables REDIRECT"
+    case .addressTranslation: "nftables NAT and masquerading"
     case .ownedTables: "owned nftables tables"
     case .controlGroups: "matching by control group"
     case .tproxy: "nftables TPROXY"
@@ -25,6 +26,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
   public var remedy: String {
     switch self {
     case .redirect: "modprobe -a nft_chain_nat nft_redir nft_reject_inet"
+    case .addressTranslation: "modprobe -a nft_nat nft_masq"
     case .ownedTables: "use Linux 5.12 and nftables 1.0, or later"
     case .controlGroups: "use Linux 5.13 and nftables 1.0, or later, and: modprobe nft_socket"
     case .tproxy: "modprobe -a nft_tproxy nft_fib_inet"
@@ -47,6 +49,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
   private var chain: Chain {
     switch self {
     case .redirect: Chain("probe", .redirect, ["tcp dport 1 redirect to :2", "tcp dport 2 \(Rule.reset)"])
+    case .addressTranslation: Chain("probe", .masquerade, ["tcp dport 1 snat ip to 127.0.0.1", "tcp dport 2 masquerade"])
     case .ownedTables: Chain("probe", nil, [])
     case .controlGroups: Chain("probe", .output, ["socket cgroupv2 level 1 \".\" accept"])
     case .tproxy: Chain("probe", .prerouting, InboundRules.tproxy(v4: 1, v6: 1).map { "tcp dport 1 \($0)" })

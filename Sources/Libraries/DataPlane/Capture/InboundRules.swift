@@ -2,15 +2,22 @@ import Networking
 
 /// The connections from other hosts that a rule is about: those to some ports, or to any port at which certain sockets listen.
 struct InboundScope: Hashable, Sendable {
+  enum Kind: Hashable, Sendable {
+    case ports
+    case listenersOfGroup
+    /// Every listener of the network, and so also the node's own.
+    case allListeners
+  }
+
+  let kind: Kind
   /// Matches the packet's port or its socket.
   let match: String
-  /// Every listener of the network is in scope, and so also the node's own.
-  private(set) var includesNode: Bool = false
   let exclusions: Exclusions
 
   /// Nil without a port.
   init?(ports: [UInt16], _ exclusions: Exclusions) {
     guard !ports.isEmpty else { return nil }
+    kind = .ports
     match = "tcp dport \(Rule.set(ports))"
     self.exclusions = exclusions
   }
@@ -28,12 +35,12 @@ struct InboundScope: Hashable, Sendable {
       // Any value, since an application's listener may be transparent too.
       group?.match ?? "socket transparent <= 1",
     ]
-    includesNode = group == nil
+    kind = group == nil ? .allListeners : .listenersOfGroup
     match = parts.compactMap(\.self).joined(separator: " ")
     self.exclusions = exclusions
   }
 
-  var looksAtSockets: Bool { match.hasPrefix(Rule.newConnection) }
+  var looksAtSockets: Bool { kind != .ports }
 
   /// Applies statements to its packets, unless their source is excluded.
   func rules(_ statements: [String], in family: PacketTable.Family = .inet) -> [String] {
@@ -109,8 +116,13 @@ struct InboundRules: Sendable {
     let reinjection = "dup to \(family == .ip6 ? "::1" : "127.0.0.1") device \"lo\" tcp dport set 0 accept"
     let actions = (reinjects ? [reinjection] : []) + [Rule.reset]
     let rules = captured.flatMap { scope in
-      // A control group's own socket is sign enough.
-      let signs = scope.includesNode ? [isMissed[0]] : scope.looksAtSockets ? [""] : isMissed
+      let signs: [String] =
+        switch scope.kind {
+        case .ports: isMissed
+        // A control group's own socket is sign enough.
+        case .listenersOfGroup: [""]
+        case .allListeners: [isMissed[0]]
+        }
       return scope.rules(actions.flatMap { action in signs.map { "\($0) \(action)" } }, in: family)
     }
     return Chain("missed", .afterFirewall, rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))

@@ -60,6 +60,6 @@ struct ContainerComparison {
       return "\(container.name) listened before, and is \(workload.health) now\(workload.reason.map { ": \($0)" } ?? "")"
     }
     guard !differences.isEmpty else { return nil }
-    return (differences + ["to go back: mesh-node detach \(plan.selector.option)"]).joined(separator: "\n")
+    return (differences.map(Terminal.clean) + ["to go back: mesh-node detach \(plan.selector.option)"]).joined(separator: "\n")
   }
 }

@@ -21,10 +21,7 @@ struct HealthFailures {
 
   /// For `status`: the workloads that have not been healthy yet.
   func notes() async -> [String] {
-    let ofProjects = await ofProjects
-    return await explained().filter { $0.isFirst && !ofProjects.contains($0.key) }.map {
-      "workload \($0.key) is starting: \($0.text)"
-    }
+    await explained().filter(\.deservesNote).map { "workload \($0.key) is starting: \($0.text)" }
   }
 
   /// Asks the nodes of the workloads that are not healthy. One that does not answer soon adds no reason.
@@ -45,19 +42,16 @@ struct HealthFailures {
     }
   }
 
-  private func explained() async -> [(key: WorkloadKey, isFirst: Bool, text: String)] {
+  private func explained() async -> [(key: WorkloadKey, deservesNote: Bool, text: String)] {
     let failed = await node.workloads.failedChecks
     guard !failed.isEmpty else { return [] }
     let listening = ListeningSockets.ofThisHost.addresses
-    let ofProjects = await ofProjects
-    return failed.sorted { $0.key < $1.key }.map {
-      ($0.key, $0.value.isFirst, $0.value.words(listening: listening, isOfProject: ofProjects.contains($0.key)))
+    // The image of a project's worker exposes its server's port. If somebody calls that, `top` says so.
+    let ofProjects = await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key))
+    return failed.sorted { $0.key < $1.key }.map { key, check in
+      let isOfProject = ofProjects.contains(key)
+      return (key, check.isFirst && !isOfProject, check.words(listening: listening, isOfProject: isOfProject))
     }
-  }
-
-  /// The image of a project's worker exposes its server's port. If somebody calls that, `top` says so.
-  private var ofProjects: Set<WorkloadKey> {
-    get async { await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key)) }
   }
 }
 
