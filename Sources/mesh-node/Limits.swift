@@ -2,6 +2,10 @@ import Primitives
 
 /// Limits on the input of commands.
 enum CommandLineLimits {
+  /// The rows of `explain --latest`, which should fit a screen.
+  static let failuresShownMax: Int = 20
+  /// Of those, the rows with one caller, workload and outcome, so that a frequent failure leaves room for others.
+  static let alikeFailuresShownMax: Int = 3
   /// Bytes of a node's answer: enough for every object of a full configuration.
   static let answerBytesMax = 256 << 20
   /// Bytes of a page that the demo's client reads: Bookinfo's have a few KiB.

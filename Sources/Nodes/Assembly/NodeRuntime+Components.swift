@@ -32,9 +32,10 @@ extension NodeRuntime {
       DiscoveryRole(node: self),
       FetchedDocuments(node: self),
       ProxyProblems(node: self),
+      SilentGateways(node: self),
       ownTraffic,
       trialParticipant,
-      TrialController(cluster: access, report: reportTrial),
+      TrialController(cluster: access, errors: { [adminState] in await adminState.standingErrors() }, report: reportTrial),
       releaseController,
       catchingUp,
       MemoryReturn(),
@@ -109,7 +110,11 @@ extension NodeRuntime {
   private var releaseController: ReleaseController {
     ReleaseController(
       cluster: access, local: features.releases, refreshSnapshot: { [snapshots] in await snapshots.refresh() },
-      countUnanswered: { [proxy] in await proxy.countUnansweredForReleases() },
+      collectCounts: { [proxy, ownTraffic] in
+        await proxy.countUnansweredForReleases()
+        await ownTraffic.catchUp()
+      },
+      errors: { [adminState] in await adminState.standingErrors() },
       report: { [log, audit = parts.audit] record, revision in
         log.info(record.sentence)
         audit?.note(record, revision: revision) { _ in }

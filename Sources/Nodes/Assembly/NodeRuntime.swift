@@ -98,7 +98,9 @@ actor NodeRuntime {
     reach = ObjectReach(cluster: cluster, snapshots: snapshots, served: features.confinement) {
       ClusterFile.addressesOfThisHost()
     }
-    ownTraffic = TrafficRecorder(proxy: proxy, capture: features.hostCapture, clock: clock)
+    ownTraffic = TrafficRecorder(proxy: proxy, capture: features.hostCapture, clock: clock) { [releases = features.releases] in
+      releases.count($0)
+    }
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
     adminState = AdminState(
       meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, features: features,
@@ -160,6 +162,7 @@ actor NodeRuntime {
     }
     componentList.withLock { [made = makeComponents()] in $0 = made }
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
+    await ownTraffic.use(flapping: { [workloads] in await workloads.flapping.map { "\($0)" } })
     await ownTraffic.use(problems: { [weak self] in await self?.reportedProblems ?? [] })
     await logins.use { [weak self] in await self?.dashboardBehindLogin($0) }
     KeptCalls(proxy: proxy, storage: parts.storage).restore(isResuming: parts.isResuming)

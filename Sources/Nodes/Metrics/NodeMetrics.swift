@@ -25,12 +25,12 @@ struct NodeMetrics {
 
   /// Finding those of the whole mesh takes a question to every node, so only one node has them.
   private func problems() async -> MetricFamily {
-    let own = await node.reportedProblems.map { [$0.code.rawValue, $0.severity == .warning ? "warning" : "error"] }
-    let ofMesh = node.isReporter ? await node.adminState.problemsOfNoNode().map { [$0.code ?? "", $0.level] } : []
-    let counts = Dictionary(grouping: own + ofMesh, by: \.self).map { ($0.key, Double($0.value.count)) }
-    return .gauge(
-      "mesh_problems", "Problems that top shows. Each is counted on the node that reports it.", ["code", "level"],
-      counts.sorted { $0.0.lexicographicallyPrecedes($1.0) })
+    var gauge = ProblemsGauge()
+    for problem in await node.reportedProblems { gauge.add(problem, of: node.cluster.local.name.string) }
+    if node.isReporter {
+      for problem in await node.adminState.problemsOfNoNode() { gauge.add(problem) }
+    }
+    return gauge.family
   }
 
   /// Numbers of the node itself, beside Istio's of its traffic.

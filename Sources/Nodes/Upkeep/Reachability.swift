@@ -9,7 +9,7 @@ import Proxy
 import Synchronization
 import Transport
 
-/// Has other members try this node's mesh port, and words what all nodes have found.
+/// Has other members try this node's mesh port.
 struct Reachability: NodeComponent {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
@@ -65,24 +65,10 @@ struct Reachability: NodeComponent {
     let failed = answers.filter { !$0.value }.map(\.key)
     return ReachabilityInfo(
       reachedFrom: answers.filter(\.value).map(\.key.string),
-      problem: failed.isEmpty ? nil : problem(of: cluster.local.name, at: cluster.local.address.host, from: failed))
+      problem: failed.isEmpty ? nil : wording.sentence(of: cluster.local.name, at: cluster.local.address.host, from: failed))
   }
 
-  /// One for each live node that says it is not reached.
-  func problems() async -> [Problem] {
-    let view = cluster.view
-    return view.registry.nodes.filter { !$0.row.unreachableFrom.isEmpty }.compactMap { node in
-      guard let member = view.member(node.owner), member.state.isLive else { return nil }
-      return Problem(
-        .nodeUnreachable, problem(of: node.owner, at: member.address.host, from: node.row.unreachableFrom), scope: .cluster)
-    }
-  }
+  func problems() async -> [Problem] { wording.all(in: cluster.view).map(\.problem) }
 
-  private func problem(of node: NodeName, at host: String, from others: [NodeName]) -> String {
-    """
-    \(node) cannot be reached from \(others.map(\.string).joined(separator: ", ")), so calls to its workloads fail: \
-    \(AddressForm.hostPort(host, cluster.local.meshPort)) is behind NAT or a firewall; \
-    open the port, or give the node an address to which the other hosts have a route
-    """
-  }
+  private var wording: ReachabilityProblems { ReachabilityProblems(of: cluster.local) }
 }

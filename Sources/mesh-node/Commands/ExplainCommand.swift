@@ -5,7 +5,7 @@ import Primitives
 
 extension Command {
   static let explain = Command(
-    "explain", .inspect, scope: .cluster, operands: "[METHOD] URL | REQUEST-ID",
+    "explain", .inspect, scope: .cluster, operands: "[METHOD] URL | REQUEST-ID | --latest [SERVICE]",
     summary: "show how a request would be routed, or why one failed",
     discussion: """
       With a URL, evaluates the routes and the policies of the destination, without sending anything.
@@ -21,6 +21,7 @@ extension Command {
       "mesh-node explain --from web tcp://db:5432",
       "mesh-node explain --gateway 53 udp://dns",
       "mesh-node explain --latest",
+      "mesh-node explain --latest reviews",
       "mesh-node explain 359d2a3e-8a62-4ce1-8b07-59c1049b6722",
     ],
     options: [
@@ -78,20 +79,40 @@ extension Command {
   }
 
   private static func listFailures(_ arguments: Arguments) throws -> ExitStatus {
-    guard arguments.operands.isEmpty else { throw UsageError("--latest lists requests: it takes no URL") }
-    let answer = try AdminClient(arguments).call(AdminAPI.latestRequests)
+    guard arguments.operands.count <= 1, arguments.operands.first?.contains("://") != true else {
+      throw UsageError("--latest lists requests: it takes no URL, and at most one service")
+    }
+    let service = arguments.operands.first.map { name in
+      name.contains("/") ? name : arguments.value("namespace").map { "\($0)/\(name)" } ?? name
+    }
+    let query = service.map { "service=\(queryEscaped($0))" } ?? ""
+    let answer = try AdminClient(arguments).call(AdminAPI.latestRequests, query: query)
     try show(answer, as: arguments.format) { answer in
-      var table = Table("TIME", "STATUS", "TOOK", "CALLER", "SERVICE", "REQUEST", "FLAGS", "ID")
-      for one in answer.requests {
-        table.row(
-          one.clock, one.outcome, one.took, one.callerName, one.target, "\(one.method) \(one.path)", one.flags, one.id)
-      }
       let refused = refusalLines(answer.refusals)
-      guard table.isEmpty else { return table.lines + refused }
-      return refused.isEmpty ? ["no request has failed in the time that the nodes remember"] : Array(refused.dropFirst())
+      guard answer.requests.isEmpty else { return failureLines(answer.requests) + refused }
+      let subject = service.map { "no request to \(Terminal.clean($0))" } ?? "no request"
+      return refused.isEmpty ? ["\(subject) has failed in the time that the nodes remember"] : Array(refused.dropFirst())
     }
     warn(ofMissing: answer.missing)
     return .done
+  }
+
+  private static func failureLines(_ requests: [RequestLine]) -> [String] {
+    var counts: [[String]: Int] = [:]
+    let varied = requests.filter { one in
+      let kind = [one.caller, one.target, one.workload, one.outcome, one.flags]
+      counts[kind, default: 0] += 1
+      return counts[kind, default: 0] <= CommandLineLimits.alikeFailuresShownMax
+    }
+    let shown = varied.prefix(CommandLineLimits.failuresShownMax)
+    var table = Table("TIME", "STATUS", "TOOK", "CALLER", "SERVICE", "WORKLOAD", "REQUEST", "FLAGS", "ID")
+    for one in shown {
+      let workload = one.workload.split(separator: "/").last.map(String.init) ?? "-"
+      table.row(
+        one.clock, one.outcome, one.took, one.callerName, one.target, workload, "\(one.method) \(one.path)", one.flags, one.id)
+    }
+    let rest = requests.count - shown.count
+    return table.lines + (rest > 0 ? ["and \(rest) more, which -o json lists"] : [])
   }
 
   static func warn(ofMissing nodes: [MissingNode]) {

@@ -72,6 +72,25 @@ struct TrafficSelection {
     return isNamed && (namespace.map { $0 == itsNamespace } ?? true)
   }
 
+  /// - Parameter id: `namespace/name`, or a name alone.
+  private func isWanted(id: String) -> Bool {
+    let words = id.split(separator: "/", maxSplits: 1).map(String.init)
+    return words.count == 2 ? isWanted(words[0], words[1]) : isWanted("", id)
+  }
+
+  private func isWanted(_ problem: ProblemInfo) -> Bool {
+    problem.service.map(isWanted(id:)) == true || (problem.consequences ?? []).contains { isWanted($0) }
+  }
+
+  /// The others stay, since the problem of a node may matter to any service.
+  private func wantedFirst(_ problems: [ProblemInfo]) -> [ProblemInfo] {
+    (problems.filter { isWanted($0) } + problems.filter { !isWanted($0) }).map { problem in
+      var problem = problem
+      problem.consequences = problem.consequences.map(wantedFirst)
+      return problem
+    }
+  }
+
   func part(of info: TrafficInfo) throws(CommandFailure) -> TrafficInfo {
     var part = info
     part.services = info.services.filter { isWanted($0.namespace, $0.name) }
@@ -82,12 +101,8 @@ struct TrafficSelection {
     part.edges = info.edges.filter {
       isWanted($0.sourceNamespace, $0.source) || isWanted($0.destinationNamespace, $0.destination)
     }
-    part.refusals = info.refusals?.filter { refusal in
-      [refusal.source, refusal.destination].contains { id in
-        let words = id.split(separator: "/", maxSplits: 1).map(String.init)
-        return words.count == 2 ? isWanted(words[0], words[1]) : isWanted("", id)
-      }
-    }
+    part.refusals = info.refusals?.filter { isWanted(id: $0.source) || isWanted(id: $0.destination) }
+    if service != nil { part.problems = wantedFirst(info.problems) }
     return part
   }
 }
@@ -96,16 +111,19 @@ private func topLines(_ info: TrafficInfo) -> [String] {
   var lines = info.problems.flatMap(problemLines)
   let refused = refusalLines(info.refusals)
   if lines.isEmpty {
-    lines = [refused.isEmpty ? "Nothing is wrong." : "No problem now, but the mesh has refused calls earlier."]
+    lines = [refused.isEmpty ? "No problem found." : "No problem found now, but the mesh has refused calls earlier."]
   }
-  var table = Table("SERVICE", "NAMESPACE", "STATE", "REQUESTS", "FAILED", "P50", "P99", "ENDPOINTS", states: [2])
+  var table = Table(
+    "SERVICE", "NAMESPACE", "STATE", "REQUESTS", "ATTEMPTS", "FAILED", "4XX", "P50", "P99", "ENDPOINTS", states: [2])
   func rank(_ service: ServiceTraffic) -> (Int, String, String) {
     (place(service.state, service.requestsPerSecond), service.namespace, service.name)
   }
   for service in info.services.sorted(by: { rank($0) < rank($1) }) {
     table.row(
-      service.name, service.namespace, service.state, rate(service.requestsPerSecond), percent(service.failedPercent),
-      milliseconds(service.p50Milliseconds), milliseconds(service.p99Milliseconds),
+      name(service.name, hostOf: service.node), service.namespace, service.state, rate(service.requestsPerSecond),
+      service.attemptsPerSecond.map(rate) ?? "-", percent(service.failedPercent),
+      service.clientErrorPercent.map(percent) ?? "-",
+      duration(service.p50Milliseconds), duration(service.p99Milliseconds),
       service.kind == "outside" ? "-" : "\(service.endpointsUp)/\(service.endpoints)")
   }
   func edgeRank(_ edge: EdgeTraffic) -> (Int, String, String, String) {
@@ -132,16 +150,19 @@ private func place(_ state: String, _ requestsPerSecond: Double) -> Int {
 
 private func edgeLines(_ edges: [EdgeTraffic]) -> [String] {
   guard !edges.isEmpty else { return ["No calls in the last 15 minutes."] }
-  var table = Table("FROM", "TO", "STATE", "REQUESTS", "FAILED", "P50", "P99", "MTLS", states: [2])
+  var table = Table("FROM", "TO", "STATE", "REQUESTS", "ATTEMPTS", "FAILED", "4XX", "P50", "P99", "MTLS", states: [2])
   for edge in edges {
     table.row(
-      "\(edge.sourceNamespace)/\(edge.source)", "\(edge.destinationNamespace)/\(edge.destination)", edge.state,
-      rate(edge.requestsPerSecond), percent(edge.failedPercent), milliseconds(edge.p50Milliseconds),
-      milliseconds(edge.p99Milliseconds), edge.mutualTLS ? "yes" : "no")
+      name("\(edge.sourceNamespace)/\(edge.source)", hostOf: edge.sourceNode),
+      name("\(edge.destinationNamespace)/\(edge.destination)", hostOf: edge.destinationNode), edge.state,
+      rate(edge.requestsPerSecond), edge.attemptsPerSecond.map(rate) ?? "-", percent(edge.failedPercent),
+      edge.clientErrorPercent.map(percent) ?? "-", duration(edge.p50Milliseconds), duration(edge.p99Milliseconds),
+      edge.mutualTLS ? "yes" : "no")
   }
   return table.lines
 }
 
 private func rate(_ perSecond: Double) -> String { perSecond > 0 && perSecond < 0.1 ? "<0.1/s" : "\(oneDecimal(perSecond))/s" }
 private func percent(_ share: Double) -> String { share > 0 && share < 0.1 ? "<0.1%" : "\(oneDecimal(share))%" }
-private func milliseconds(_ time: Double?) -> String { time.map { "\(oneDecimal($0))ms" } ?? "-" }
+private func duration(_ milliseconds: Double?) -> String { milliseconds.map { "\(DurationRange(around: $0))" } ?? "-" }
+private func name(_ name: String, hostOf node: String?) -> String { node.map { "\(name) (host of \($0))" } ?? name }

@@ -75,6 +75,10 @@ struct TrialFollower {
     let follower = TrialFollower(client: try AdminClient(arguments), format: try arguments.format)
     var report = try await follower.begin(request, within: try arguments.duration("timeout") ?? duration)
     report.change?.recordedCalls?.warn(isDryRun: true)
+    if report.change?.recordedCalls?.refused.isEmpty == false {
+      Terminal.errorLine(
+        "warning: a trial promotes no change that refuses recorded calls; if you intend that, leave out --trial")
+    }
     if let pairs = report.uncovered {
       let effect =
         request.allowsUntried == true ? "" : "; without their requests or --allow-untried, the change is not promoted"

@@ -44,8 +44,8 @@ func fuzzXDSAccessLogs(_ bytes: [UInt8]) {
     let call = ReportedCall(
       .received(common.upstreamCluster), status: UInt16(clamping: entry.response.responseCode ?? 0), flags: [],
       duration: common.duration ?? .zero)
-    promise(call.numbers.durations.percentile(0.5) != nil, "each request has its bucket")
-    series.add(call.numbers, to: common.upstreamCluster)
+    promise(call.counted.durations.percentile(0.5) != nil, "each request has its bucket")
+    series.add(call.counted.numbers() ?? CallNumbers(), to: common.upstreamCluster)
   }
   _ = series.recent(elapsed: 1)
 }

@@ -97,12 +97,34 @@ private func judge(_ source: DrawnValue) {
   for _ in 0..<3 {
     guard var report = received(TrafficReport.self, source) else { continue }
     for packed in report.history ?? [] { _ = try? CallNumbers.history(decoding: packed) }
+    if let part = try? CallBreakdown(decoding: report.breakdown ?? []) { facts.breakdown.add(part, of: "n3") }
+    if let part = try? CallBreakdown(decoding: breakdown(source)) { facts.breakdown.add(part, of: "n2") }
     report.recent = recentCalls(source).encode()
     traffic.add(report, of: fixture { try NodeName("n2") }, report.names ?? [])
     facts.changes += ClusterEvent.merged([report.events ?? []]).map { MeshHealth.Facts.Change(revision: 1, time: $0.time) }
   }
   (facts.missing, facts.ejected) = (Array(traffic.missingDestinations), traffic.ejected)
-  _ = MeshHealth(MeshGraph([], traffic.calls), facts)
+  _ = MeshHealth(MeshGraph(parties.map { MeshGraph.Service($0) }, traffic.calls), facts)
+}
+
+private let parties = ["a", "b", "c"].map { CallParty(.service, namespace: "default", name: $0) }
+
+/// A node's facts of drawn calls, with one byte changed.
+private func breakdown(_ source: DrawnValue) -> [UInt8] {
+  func number() -> UInt64 { (try? source.draw(UInt64.self)) ?? 0 }
+  var facts = CallDetails(step: 0)
+  for step in UInt64(1)...8 {
+    var way = CallWay()
+    (way.fromNode, way.toNode, way.replica) = ("n\(number() % 3)", "n\(number() % 3)", "\(number() % 3)")
+    let call = CallSource(
+      ServiceCall(parties[Int(number() % 3)], to: parties[Int(number() % 3)]), way, isReceived: number() % 4 == 1)
+    guard let result = CallResult(packed: number() >> 3) else { continue }
+    facts.advance(to: step)
+    facts.add(call, result, DurationCounts(Array(repeating: 0, count: Int(number() % 20)) + [number()]), start: step * 10_000)
+  }
+  var bytes = facts.breakdown(of: parties.map(\.id), nodeCount: 1, elapsed: 1).encoded
+  bytes[Int(number() % UInt64(bytes.count))] ^= UInt8(truncatingIfNeeded: number())
+  return bytes
 }
 
 private func recentCalls(_ source: DrawnValue) -> RecentCalls {
@@ -115,7 +137,7 @@ private func recentCalls(_ source: DrawnValue) -> RecentCalls {
   recent.calls = (0..<3).map { _ in
     var call = RecentCalls.Call(place: Int(number() % 5))
     (call.latest, call.minute, call.requests, call.failures) = (numbers(), numbers(), number(), number())
-    (call.usual, call.stepsFailing) = (numbers().durations, number() / 2)
+    call.stepsFailing = number() / 2
     return call
   }
   return recent

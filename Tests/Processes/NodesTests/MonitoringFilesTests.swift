@@ -24,8 +24,6 @@ struct MonitoringFilesTests {
     let directory = try makeTemporaryDirectory()
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let file = directory + "/rules.yml"
-    let labels = #"reporter="source",destination_service="reviews""#
-    let database = #"reporter="source",destination_service="db""#
     let text = """
       rule_files: [\(Self.folder)/alerts.yml]
       evaluation_interval: 1m
@@ -34,26 +32,14 @@ struct MonitoringFilesTests {
           input_series:
             - {series: 'up{app="mesh-node",node="n1"}', values: '1x20'}
             - {series: 'up{app="mesh-node",node="n2"}', values: '1x5 0x15'}
-            - {series: 'mesh_raft_is_leader{cluster="c",node="n1"}', values: '1x20'}
-            - {series: 'mesh_raft_is_leader{cluster="c",node="n2"}', values: '0x20'}
-            - {series: 'mesh_configuration_revision{cluster="c",node="n1"}', values: '7x20'}
-            - {series: 'mesh_configuration_revision{cluster="c",node="n2"}', values: '5x20'}
-            - {series: 'istio_requests_total{\(labels),response_code="200",response_flags="-"}', values: '0+90x20'}
-            - {series: 'istio_requests_total{\(labels),response_code="503",response_flags="UH"}', values: '0+10x20'}
-            - {series: 'istio_tcp_connections_opened_total{\(database),response_flags="UF,URX"}', values: '0+10x20'}
-            - {series: 'istio_tcp_connections_opened_total{\(labels),response_flags="-"}', values: '0+10x20'}
-            - {series: 'mesh_disk_available_bytes{node="n1"}', values: '9000000000x20'}
-            - {series: 'mesh_disk_available_bytes{node="n2"}', values: '4096x20'}
-            - {series: 'mesh_storage_failed{node="n1"}', values: '0x20'}
-            - {series: 'mesh_storage_failed{node="n2"}', values: '1x20'}
             - {series: 'mesh_problems{cluster="c",node="n2",code="key_set_fetch",level="error"}', values: '1x20'}
+            - {series: 'mesh_problems{service="shop/api",node="n3",code="service_failing",level="error"}', values: '1x20'}
+            - {series: 'mesh_problems{service="shop/job",code="no_endpoint",level="error"}', values: '_x13 1 1 stale'}
+            - {series: 'mesh_problems{code="site_link",level="warning"}', values: '1x20'}
             - {series: 'mesh_node_ready{node="n1"}', values: '1x20'}
             - {series: 'mesh_node_ready{node="n2"}', values: '0x20'}
             - {series: 'mesh_time_seconds{node="n1"}', values: '1+60x20'}
             - {series: 'mesh_time_seconds{node="n2"}', values: '3600+60x20'}
-            - {series: 'mesh_refusals_total{source="web",destination="db",reason="denied"}', values: '0+1x20'}
-            - {series: 'mesh_refusals_total{source="batch",destination="db",reason="denied"}', values: '4x20'}
-            - {series: 'mesh_refusals_total{source="unknown",destination="edge",reason="no_route"}', values: '0+9x20'}
             - {series: 'mesh_trials_total{cluster="c",node="n1",outcome="dropped"}', values: '2x10 3x10'}
             - {series: 'mesh_release_phase{namespace="shop",service="new",phase="Failed"}', values: '0x5 1x15'}
             - {series: 'mesh_release_phase{namespace="shop",service="old",phase="Failed"}', values: '1x20'}
@@ -68,8 +54,12 @@ struct MonitoringFilesTests {
             - eval_time: 15m
               alertname: MeshProblem
               exp_alerts:
-                - exp_labels: {severity: critical, cluster: c, code: key_set_fetch, level: error}
-                  exp_annotations: {summary: The mesh has the problem key_set_fetch, action: mesh-node top}
+                - exp_labels: {severity: critical, cluster: c, code: key_set_fetch, level: error, node: n2}
+                  exp_annotations: {summary: The mesh has the problem key_set_fetch on n2, action: mesh-node top}
+                - exp_labels: {severity: critical, code: service_failing, level: error, service: shop/api, node: n3}
+                  exp_annotations: {summary: shop/api has the problem service_failing on n3, action: mesh-node top}
+                - exp_labels: {severity: warning, code: site_link, level: warning}
+                  exp_annotations: {summary: The mesh has the problem site_link, action: mesh-node top}
             - eval_time: 15m
               alertname: MeshResponsePolicyFails
               exp_alerts:
@@ -99,21 +89,6 @@ struct MonitoringFilesTests {
                     summary: The release of shop/new was rolled back
                     action: mesh-node rollout status new -n shop
             - eval_time: 15m
-              alertname: MeshRefusesCalls
-              exp_alerts:
-                - exp_labels: {severity: warning, source: web, destination: db, reason: denied}
-                  exp_annotations: {summary: The mesh refuses calls from web to db (denied), action: mesh-node explain --latest}
-            - eval_time: 15m
-              alertname: MeshConnectionsFail
-              exp_alerts:
-                - exp_labels: {severity: critical, destination_service: db}
-                  exp_annotations: {summary: 100% of the TCP connections to db fail, action: mesh-node top}
-            - eval_time: 15m
-              alertname: MeshDiskFull
-              exp_alerts:
-                - exp_labels: {severity: critical, node: n2}
-                  exp_annotations: {summary: The data directory of n2 is full or cannot be written, action: mesh-node check}
-            - eval_time: 15m
               alertname: MeshNodeNotReady
               exp_alerts:
                 - exp_labels: {severity: critical, node: n2}
@@ -135,22 +110,6 @@ struct MonitoringFilesTests {
               exp_alerts:
                 - exp_labels: {severity: critical, app: mesh-node, node: n2}
                   exp_annotations: {summary: Node n2 does not answer, action: mesh-node members}
-            - {eval_time: 15m, alertname: MeshWithoutLeader, exp_alerts: []}
-            - eval_time: 15m
-              alertname: MeshConfigurationLags
-              exp_alerts:
-                - exp_labels: {severity: warning, cluster: c, node: n2}
-                  exp_annotations: {summary: Node n2 is 2 revisions behind, action: mesh-node members}
-            - eval_time: 15m
-              alertname: MeshServiceFails
-              exp_alerts:
-                - exp_labels: {severity: critical, destination_service: reviews}
-                  exp_annotations: {summary: 10% of the requests to reviews fail, action: mesh-node explain}
-            - eval_time: 15m
-              alertname: MeshServiceUnreachable
-              exp_alerts:
-                - exp_labels: {severity: warning, destination_service: reviews, response_flags: UH}
-                  exp_annotations: {summary: Requests to reviews reach no application (UH), action: mesh-node explain}
 
       """
     try write(text, to: file)

@@ -6,6 +6,7 @@ usage: release_apps.py serve http|grpc|tcp ADDRESS PORT MANNER
 A server answers with its workload's name. A caller prints a line for each call: that name, or "failed".
 """
 
+import contextlib
 import http.client
 import itertools
 import os
@@ -16,6 +17,7 @@ import struct
 import sys
 import threading
 import time
+import urllib.request
 from concurrent import futures
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -23,7 +25,9 @@ NAME: bytes = os.environ.get("MESH_WORKLOAD", "").encode()
 DELAY_SECONDS: dict[str, float] = {"slow": 1.5, "hanging": 30, "sluggish": 0.3, "crawling": 8}
 # The status of all responses, and the shares of those that fail.
 STATUS: dict[str, int] = {"failing": 500, "missing": 404, "moved": 301, "locked": 401, "strict": 400, "throttled": 429}
-FAILING: dict[str, float] = {"flaky": 0.4, "imperfect": 0.03}
+FAILING: dict[str, float] = {"flaky": 0.4, "imperfect": 0.03, "careless": 0.25, "careful": 0.25, "forgetful": 0.08, "uneven": 0.08}
+# What these do in place of a 500.
+INSTEAD: dict[str, int] = {"careful": 400, "forgetful": 404, "uneven": 200}
 
 
 def serve(kind: str, address: str, port: str, manner: str) -> None:
@@ -43,7 +47,16 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
             time.sleep(DELAY_SECONDS.get(manner, 0))
             if manner == "cold" and first_call.setdefault("at", time.monotonic()) > time.monotonic() - 60:
                 time.sleep(1)
-            status = 500 if fails() else STATUS.get(manner, 200)
+            is_hit = fails()
+            status = INSTEAD.get(manner, 500) if is_hit else STATUS.get(manner, 200)
+            if manner == "uneven" and is_hit:
+                time.sleep(12)
+            if manner == "choosy" and self.headers["from"].startswith("batch"):
+                status = 401
+            if manner in ("asking", "misasking"):
+                # It has a fallback, so its callers notice nothing.
+                with contextlib.suppress(OSError):
+                    urllib.request.urlopen(f"http://stock:9080/{'wp-admin' if manner == 'misasking' else ''}", timeout=20).close()
             self.send_response(404 if "wp-admin" in self.path else 301 if (manner, self.path) == ("tidied", "/rare") else status)
             self.send_header("content-length", str(len(NAME) + (manner in ("truncated", "stalling"))))
             self.end_headers()
@@ -63,6 +76,8 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
         ThreadingHTTPServer((address, int(port)), Page).serve_forever()
 
     def greet(client: socket.socket, *_: object) -> None:
+        if manner == "mute":
+            return
         if manner != "resetting":
             client.send(NAME + b"\n")
             return
@@ -94,7 +109,7 @@ def call(kind: str, service: str, rate: str, gateway: str = "") -> None:
         connection = http.client.HTTPConnection(gateway or proxy or target, timeout=3 if service in ("hanging", "stalling") else 20)
         path = "/wp-admin" if service == "scanned" and random.random() < 0.4 else "/rare" if random.random() < 0.01 else "/"
         try:
-            connection.request("GET", f"http://{target}{path}" if proxy else path, headers={"host": service if gateway else target})
+            connection.request("GET", f"http://{target}{path}" if proxy else path, headers={"host": service if gateway else target, "from": NAME})
             response = connection.getresponse()
             return response.read() if response.status == 200 else b""
         finally:

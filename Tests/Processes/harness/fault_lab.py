@@ -135,6 +135,10 @@ class FaultLab(Mesh):
         threading.Thread(target=self.make_calls, daemon=True).start()
         eventually(lambda: self.passed, "a call passes", 120)
 
+    def await_good_time(self) -> None:
+        """Returns when enough calls have passed for the node to know what is usual."""
+        eventually(lambda: self.passed >= 100, "calls pass for a while", 120)
+
     def await_healthy(self, name: str, endpoints: int = 1) -> None:
         def healthy() -> int:
             return sum(one["health"] == "healthy" for service in self.json("services") if service["name"] == name for one in service["endpoints"])

@@ -81,51 +81,53 @@ def dropping(match: str) -> Iterator[None]:
 # Applications
 
 
-@fault("service_failing", "app fails .*: it answers with 500", "repair the application")
+@fault("service_failing", "app fails .*: it has answered 500 itself", "explain --latest app", nodes=2)
 def application_answers_500(lab: FaultLab) -> Steps:
     with lab.behaving(with_status(500)):
         yield
 
 
-@fault("service_failing", "app fails .*: it breaks off its responses", "repair the application")
+@fault("service_failing", "app fails .*: it closed the connection before its answer was whole", "explain --latest app", nodes=2)
 def application_breaks_off_its_bodies(lab: FaultLab) -> Steps:
     with lab.behaving(lambda connection: (connection.sendall(HALF), connection.shutdown(socket.SHUT_RDWR))):
         yield
 
 
-@fault("service_failing", "app fails .*: it ends connections without an answer", "repair the application")
+@fault("service_failing", "app fails .*: it closed the connection without an answer", "explain --latest app", nodes=2)
 def application_hangs_up(lab: FaultLab) -> Steps:
     with lab.behaving(lambda connection: connection.shutdown(socket.SHUT_RDWR)):
         yield
 
 
-@fault("service_failing", "app fails .*: its responses are not valid HTTP", "declare the port as TCP, or repair")
+@fault("service_failing", "app fails .*: what it answered is no HTTP", "another protocol", nodes=2)
 def application_speaks_another_protocol(lab: FaultLab) -> Steps:
     with lab.behaving(answering(b"-ERR unknown command\r\n\r\n")):
         yield
 
 
-@fault("service_failing", "app fails .*: it takes longer than the timeout", "repair the application, or raise")
+@fault("service_failing", "app fails .*: it did not answer within the time limit", "explain --latest app", nodes=2)
 def application_hangs_beyond_the_timeout(lab: FaultLab) -> Steps:
     with lab.routed({**TO_APP, "timeout": "2s"}), lab.behaving(answering(b"")):
         yield
 
 
-@fault("service_failing", "app fails .*: its responses stall", "repair the application, or raise")
+@fault("service_failing", "app fails .*: it began to answer, but did not finish", "explain --latest app", nodes=2)
 def application_stalls_in_its_bodies(lab: FaultLab) -> Steps:
     with lab.routed({**TO_APP, "timeout": "2s"}), lab.behaving(answering(HALF)):
         yield
 
 
-@fault("service_failing", "app fails .*: its callers give up", "repair the application")
+@fault("service_failing", "app fails .*: the client gave up", "explain --latest app", nodes=2)
 def application_hangs_until_its_callers_give_up(lab: FaultLab) -> Steps:
+    lab.await_good_time()
     lab.call = lambda: lab.through_gateway(timeout=2)
     with lab.behaving(answering(b"")):
         yield
 
 
-@fault("service_slow", "app is slow: requests have had no response", "repair the application")
+@fault("service_slow", "app is slow: .* requests .*have had no response", "mesh-node tap", nodes=2)
 def application_hangs_and_its_callers_wait(lab: FaultLab) -> Steps:
+    lab.await_good_time()
     lab.call = lambda: lab.through_gateway(timeout=600)
     repaired = threading.Event()
     with lab.behaving(lambda connection: (repaired.wait(), connection.sendall(OK))):
@@ -133,8 +135,19 @@ def application_hangs_and_its_callers_wait(lab: FaultLab) -> Steps:
     repaired.set()
 
 
-@fault("service_slow", "app is slow: callers give up on", "repair the application")
+@fault("service_slow", "app is slow: .*have had no response", "mesh-node tap", nodes=2)
+def application_stalls_in_its_bodies_and_its_callers_wait(lab: FaultLab) -> Steps:
+    lab.await_good_time()
+    lab.call = lambda: lab.through_gateway(timeout=600)
+    repaired = threading.Event()
+    with lab.behaving(lambda connection: (connection.sendall(HALF), repaired.wait(), connection.sendall(bytes(96)))):
+        yield
+    repaired.set()
+
+
+@fault("service_failing", "warning: app fails .*: the client gave up", "explain --latest app", nodes=2)
 def one_path_hangs_until_its_callers_give_up(lab: FaultLab) -> Steps:
+    lab.await_good_time()
     lab.call = lambda: lab.through_gateway(timeout=2)
     turns = itertools.cycle((OK, OK, b""))
     with lab.behaving(lambda connection: connection.sendall(next(turns))):
@@ -142,7 +155,7 @@ def one_path_hangs_until_its_callers_give_up(lab: FaultLab) -> Steps:
     lab.call = lab.through_gateway
 
 
-@fault("service_failing", "api fails .*: it answers with the gRPC status 14", "repair the application")
+@fault("service_failing", "api fails .*: it has answered gRPC status 14 itself", "explain --latest api")
 def application_is_unavailable_by_grpc(lab: FaultLab) -> Steps:
     from http2_peer import HTTP2Peer
 
@@ -162,7 +175,7 @@ def application_is_unavailable_by_grpc(lab: FaultLab) -> Steps:
     status[0] = "0"
 
 
-@fault("service_failing", "db fails .*: its connections are reset", "repair the application")
+@fault("service_failing", "db fails .* connections.*: it reset the connection", "mesh-node tap")
 def database_resets_connections(lab: FaultLab) -> Steps:
     database = lab.serve(9002)
     lab.run("db", 9002, [], "n1", ["--protocol", "tcp"])
@@ -199,6 +212,16 @@ def only_workload_of_a_name_stops(lab: FaultLab) -> Steps:
     lab.run("app", APP_PORT, [], "n1")
 
 
+@fault("replica_unhealthy", "app has lost 1 of 2 replicas", "describe service app")
+def one_of_two_workloads_is_unhealthy(lab: FaultLab) -> Steps:
+    second = lab.serve(9002)
+    lab.run("app", 9002, [], "n1", ["--version", "v2", "--service-port", str(APP_PORT)])
+    lab.await_healthy("app", 2)
+    second.stop()
+    yield
+    lab.serve(9002)
+
+
 @fault("endpoint_ejected", "sends nothing to .*:9002 of app", "repair that workload")
 def one_of_two_workloads_fails(lab: FaultLab) -> Steps:
     second = lab.serve(9002)
@@ -211,15 +234,9 @@ def one_of_two_workloads_fails(lab: FaultLab) -> Steps:
     second.behaviour = answering(OK)
 
 
-@fault("service_slow", "app is slow", "mesh-node tap", is_open=False)
+@fault("service_slow", "app is slow", "mesh-node tap", nodes=2)
 def application_becomes_slow(lab: FaultLab) -> Steps:
-    lab.prefixes["n1"] = lab.shifted("n1")
-    lab.open()
-    for _ in range(300):
-        lab.through_gateway()
-    lab.top()
-    # What is usual is learnt from the earlier half of a quarter of an hour.
-    lab.shift("n1", 500)
+    lab.await_good_time()
     with lab.behaving(lambda connection: (time.sleep(6), connection.sendall(OK))):
         yield
 
@@ -270,7 +287,7 @@ def gateway_has_a_wrong_selector(lab: FaultLab) -> Steps:
     lab.apply(GATEWAY)
 
 
-@fault("service_failing", "app fails .*: a VirtualService injects a fault", "remove the fault")
+@fault("service_failing", "app fails .*: VirtualService default/app .* injected fault", "remove `fault`")
 def fault_injection_is_left_on(lab: FaultLab) -> Steps:
     with lab.routed({**TO_APP, "fault": {"abort": {"httpStatus": 503, "percentage": {"value": 100}}}}):
         yield
@@ -456,7 +473,7 @@ def trace_receiver_is_down(lab: FaultLab) -> Steps:
     lab.serve(9003, with_status(202))
 
 
-@fault("service_failing", "a.test fails .*: connecting to it fails", "start the application")
+@fault("service_failing", "a.test fails .*: it could not be reached: Connection refused", "does the application run")
 def outside_server_refuses_connections(lab: FaultLab) -> Steps:
     lab.apply(outside("a.test", 9003, resolution="STATIC", endpoints=[{"address": lab.address}]))
     lab.from_web("http://a.test:9003/")
@@ -464,7 +481,7 @@ def outside_server_refuses_connections(lab: FaultLab) -> Steps:
     lab.serve(9003)
 
 
-@fault("service_failing", "a.invalid fails .*: its name cannot be resolved", "correct the name")
+@fault("service_failing", "a.invalid fails .*: the name .* has no address", "correct the host")
 def outside_name_cannot_be_resolved(lab: FaultLab) -> Steps:
     lab.serve(9003)
     lab.from_web("http://a.invalid:9003/")
@@ -472,7 +489,7 @@ def outside_name_cannot_be_resolved(lab: FaultLab) -> Steps:
     lab.apply(outside("a.invalid", 9003, resolution="STATIC", endpoints=[{"address": lab.address}]))
 
 
-@fault("service_failing", "app fails .*: its name cannot be resolved", "correct the name")
+@fault("service_failing", "app fails .*: the name .* has no address", "correct the host")
 def caller_uses_a_port_that_the_service_lacks(lab: FaultLab) -> Steps:
     lab.from_web("http://app:81/")
     yield
@@ -722,6 +739,20 @@ def host_boots_with_the_mesh_port_closed(lab: FaultLab) -> Steps:
 @fault("node_unreachable", "n3 cannot be reached from", "open the port", nodes=3)
 def firewall_closes_the_mesh_port_of_a_running_node(lab: FaultLab) -> Steps:
     with dropping(f"ip daddr {lab.addresses['n3']} tcp dport 15008"):
+        yield
+
+
+@fault("network_failing", "n1 (cannot reach|to) n2", "the MTU", nodes=2)
+def large_packets_are_lost(lab: FaultLab) -> Steps:
+    lab.await_good_time()
+    with dropping("tcp sport 15008 meta length > 4000"), lab.behaving(with_status(200, "x" * 9000)):
+        yield
+
+
+@fault("gateway_unreachable", f"port {GATEWAY_PORT} takes no connection", "open the port")
+def firewall_closes_the_port_of_a_gateway(lab: FaultLab) -> Steps:
+    lab.await_good_time()
+    with dropping(f"tcp dport {GATEWAY_PORT}"):
         yield
 
 

@@ -30,8 +30,8 @@ class ReleaseMesh(XDSMesh):
         for version, node, own in zip(("v1", "v2"), nodes, (old, manner)):
             self.workload(name, node, *options, version=version, kind=kind, command=lambda address, port, own=own: [*RELEASE_APPS, "serve", kind, address, port, own])
 
-    def call(self, name: str, *options: str, kind: str = "http", rate: float = 4, node: str = "n1") -> None:
-        self.spawn(f"calls-{name}", [self.program, "run", "--config", self.cluster_file, "--node", node, "--service", f"calls-{name}",
+    def call(self, name: str, *options: str, kind: str = "http", rate: float = 4, node: str = "n1", caller: str = "calls") -> None:
+        self.spawn(f"{caller}-{name}", [self.program, "run", "--config", self.cluster_file, "--node", node, "--service", f"{caller}-{name}",
                                      "--port", str(9900 + len(self.processes)), *options, "--", *RELEASE_APPS, "call", kind, name, str(rate)])
 
     def call_by_gateway(self, name: str, rate: int = 4) -> None:

@@ -1,9 +1,12 @@
-"""The dashboard in a real browser, on a mesh of three nodes with Bookinfo and a little traffic."""
+"""The dashboard in a real browser, on a mesh of three nodes with Bookinfo and a little traffic. Also what it and the commands show of faults."""
 
 import base64
 import json
 import os
+import pathlib
+import re
 import socket
+import ssl
 import sys
 import threading
 import urllib.request
@@ -11,7 +14,10 @@ import urllib.request
 import needs
 import pytest
 from browser import Browser, find
+from fault_lab import APP_PORT, TO_APP, FaultLab, with_status
+from fault_lab import route as edge_routes
 from mesh import Mesh, eventually
+from objects import document
 from udp_routes import ECHO, ask, gateway, route
 from udp_routes import service as udp_service
 
@@ -254,8 +260,7 @@ def test_a_trial_has_a_line_while_it_runs(mesh, page):
 
 def test_the_gateways_show_routes_udp_error_pages_and_logins_with_their_problems(mesh, page, tmp_path, pytestconfig):
     def row(table, name):
-        cells = f"[...document.querySelectorAll('[aria-label=\"{table}\"] tbody tr')].map(r => [...r.cells].map(c => c.textContent.trim()))"
-        return next((found[1:] for found in page.run(cells) if name in found[0]), [""])
+        return next((found[1:] for found in rows(page, table) if name in found[0]), [""])
 
     own, file = mesh.addresses["n1"], tmp_path / "door.yaml"
     file.write_text(gateway("door", [("UDP", 7001), ("UDP", 7002), ("HTTP", 7080)]) + udp_service("echo", "{app: echo}")
@@ -295,6 +300,110 @@ def test_a_dead_workload_is_seen(mesh, page):
     page.wait(f"{row}?.textContent.includes('1 of 1')", "details with its endpoint")
     mesh.processes["run-details-n2"].kill()
     page.wait(f"!{row}?.textContent.includes('1 of 1')", "the dead workload")
+
+
+@pytest.mark.parametrize("size", [5, 17, 30, 50])
+def test_a_failing_box_keeps_as_much_of_its_name_as_a_healthy_one(page, size):
+    shape = {"services": [["default", f"checkout-{i}", "service", ["v1"]] for i in range(size)], "calls": [(i // 3, i) for i in range(1, size)]}
+
+    def hidden(level):
+        numbers = {"calls": [[5, 50 * level, 9, 2, level]] * (size - 1), "services": [[level, 5, 50 * level, 9, 1, 1, [100]]] * size, "refusals": []}
+        page.run("""import('./state.js').then(({ state, redraw }) => {
+          for (const [name, value] of Object.entries(GIVEN)) Object.defineProperty(state.got, name, { get: () => value, set() {} })
+          redraw()
+          return new Promise(requestAnimationFrame)
+        })""".replace("GIVEN", json.dumps({"shape": shape, "numbers": numbers})))
+        page.wait(f"document.querySelectorAll('.box{'.broken' if level else ':not(.broken)'}').length == {size}", "the given map")
+        return page.run("[...document.querySelectorAll('.box .name b')].map(e => e.scrollWidth - e.clientWidth)")
+
+    page.wait("document.querySelector('.box')", "the map")
+    for width in (390, 1280, 1920):
+        page.size(width, 900)
+        page.wait(f"innerWidth == {width}", "the new width")
+        page.run("dispatchEvent(new Event('resize'))")
+        assert all(failing <= healthy for healthy, failing in zip(hidden(0), hidden(2))), f"at {width} px"
+
+
+@pytest.fixture(scope="module")
+def faulty(mesh_node):
+    """One replica of app answers 500, the selector of shop has a typo, and a server outside answers 404 over TLS."""
+    def rule(name: str, action: dict) -> dict:
+        return {"name": name, "match": [{"uri": {"prefix": f"/{name}"}}], **action}
+
+    def answer_by_tls(connection: socket.socket) -> None:
+        with context.wrap_socket(connection, server_side=True) as secured:
+            while secured.recv(65536):
+                with_status(404)(secured)
+
+    with FaultLab(mesh_node, nodes=2) as lab:
+        lab.open()
+        lab.serve(9002, with_status(500), "n2")
+        lab.run("app-bad", 9002, [], options=["--service", "app", "--name", "app-bad", "--service-port", str(APP_PORT)])
+        lab.certificate()
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(f"{lab.directory}/tls.crt", f"{lab.directory}/tls.key")
+        lab.serve(9443).takes_over = answer_by_tls
+        ports = [{"name": "http", "port": APP_PORT}]
+        lab.apply(
+            document("Service", "app", {"selector": {"app.kubernetes.io/name": "app"}, "ports": ports}),
+            document("Service", "shop", {"selector": {"app": "shpo"}, "ports": ports}),
+            document("ServiceEntry", "pay", {"hosts": ["pay.test"], "resolution": "STATIC", "endpoints": [{"address": lab.address}],
+                                             "ports": [{"number": 9443, "name": "http", "protocol": "HTTP"}]}),
+            document("DestinationRule", "pay", {"host": "pay.test", "trafficPolicy": {"tls": {"mode": "SIMPLE", "insecureSkipVerify": True}}}),
+            edge_routes(rule("again", {**TO_APP, "retries": {"attempts": 2, "retryOn": "5xx"}}), rule("once", TO_APP),
+                        rule("shop", {"route": [{"destination": {"host": "shop"}}]}), rule("pay", {"route": [{"destination": {"host": "pay.test"}}]})))
+        lab.call = lambda: [lab.through_gateway(path) for path in ("/again", "/once", "/shop", "/pay")]
+        eventually(lambda: re.search("^error: .*app-bad", lab.top(), re.MULTILINE), "top names the replica", 120)
+        yield lab
+
+
+def test_the_pages_show_the_faulty_replica_routes_links_and_tls(faulty, browser):
+    browser.go(address(faulty))
+    browser.wait("document.querySelector('.label[data-id$=\"pay.test\"] .lock')", "a closed lock on the call with TLS")
+    show(browser, "service?name=default/app")
+    eventually(lambda: browser.text("[aria-label=Endpoints] .broken th") == "app-bad", "only the failing replica is marked", 120)
+    assert {row[0]: row[7].split()[0] for row in rows(browser, "Endpoints")} == {"app-bad": "100", "app-v1": "0"}
+    eventually(lambda: [row[0] for row in rows(browser, "Requests by route") if int(row[2])] == ["VirtualService default/app http[0]"],
+               "the route with retries", 120)
+    show(browser, "nodes")
+    (link, network, attempts, failures), = rows(browser, "Links between nodes")
+    assert (link, network) == ("n1 → n2", "no problem found") and 0 < int(failures) < int(attempts)
+
+
+def test_top_of_a_faulty_service_has_its_problem_first_with_attempts_and_4xx(faulty):
+    def top(name):
+        return faulty.json("top", name)
+
+    eventually(lambda: all(top(name)["problems"][0].get("service") == f"default/{name}" for name in ("app", "shop")), "each has its own first", 120)
+    eventually(lambda: any(one["attemptsPerSecond"] > one["requestsPerSecond"] for one in top("app")["services"]), "the retries", 120)
+    edge, = top("pay.test")["edges"]
+    assert (edge["clientErrorPercent"], edge["mutualTLS"], edge["attemptsPerSecond"]) == (100, False, edge["requestsPerSecond"])
+    assert 'mesh_problems{code="service_failing",level="error",service="default/app",node="n2"} 1' in faulty.metrics("n1")
+
+
+def test_describe_and_explain_name_the_faulty_replica(faulty):
+    sections = {one["title"]: one["lines"] for one in faulty.json("describe", "service", "app")["sections"]}
+    assert "app-bad" in sections["Problems"][0] and "shop" not in str(sections["Problems"])
+    assert [line.split()[1] for line in sections["Endpoints"] if "its calls fail" in line] == ["app-bad"]
+    for name in ("app", "default/app"):
+        lines = faulty.command("explain", "--latest", name).splitlines()
+        assert 1 <= sum(" app-bad " in line and " 500 " in line and " - " in line for line in lines) <= 3 and "shop" not in str(lines)
+    assert faulty.attempt("explain", "--latest", "http://app/").returncode == 2
+
+
+def test_a_faulty_selector_is_shown_and_found(faulty):
+    assert "selector: app=shpo" in faulty.command("describe", "service", "shop")
+    assert [one["object"] for one in faulty.json("analyze", check=False) if one["code"] == "MESH0080"] == ["Service default/shop"]
+
+
+def test_no_alert_has_a_faulty_command_as_its_action(faulty):
+    rules = (pathlib.Path(__file__).parents[3] / "monitoring/alerts.yml").read_text()
+    for action in set(re.findall(r'action: "?mesh-node ([^"\n]+)', rules)):
+        assert faulty.attempt(*re.sub("{{.*?}}", "app", action).split()).returncode != 2, action
+
+
+def rows(page: Browser, table: str) -> list[list[str]]:
+    return page.run(f"[...document.querySelectorAll('[aria-label=\"{table}\"] tbody tr')].map(r => [...r.cells].map(c => c.textContent.trim()))")
 
 
 def show(page, view):

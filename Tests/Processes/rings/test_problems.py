@@ -110,8 +110,10 @@ def test_a_rolling_restart_a_drain_and_a_scan_raise_no_error(mesh_node, ready):
         lab.command("drain", "n3")
         assert not errors("n1")
         lab.command("undrain", "n3")
-        lab.app.behaviour = second.behaviour = with_status(404)
-        assert {lab.through_gateway(f"/scan/{number}") for number in range(200)} == {404}
+        with lab.behaving(with_status(404)):
+            second.behaviour = lab.app.behaviour
+            assert {lab.through_gateway(f"/scan/{number}") for number in range(200)} == {404}
+        second.behaviour = lab.app.behaviour
         slowly(lambda: is_silent(lab), "all views are silent", lab)
 
 

@@ -14,15 +14,22 @@ BAD = {
     "truncated": ("http", "truncated", "failed"), "stalling": ("http", "stalling", "failed"), "missing": ("http", "missing", "got 4xx"),
     "locked": ("http", "locked", "got 4xx"), "strict": ("http", "strict", "got 4xx"), "throttled": ("http", "throttled", "got 4xx"),
     "moved": ("http", "moved", "got 3xx"), "resetting": ("tcp", "resetting", "failed"), "rpc-failing": ("grpc", "failing", "failed"),
-    "rpc-missing": ("grpc", "missing", "got 4xx"),
+    "rpc-missing": ("grpc", "missing", "got 4xx"), "mute": ("tcp", "mute", "failed"),
 }
 # By service: its protocol, and the manners of v1 and v2.
 GOOD = {
     "scanned": ("http", "good", "good"), "cold": ("http", "good", "cold"), "tidied": ("http", "good", "tidied"), "quiet": ("http", "good", "good"),
     "faster": ("http", "sluggish", "good"), "mended": ("http", "flaky", "good"), "imperfect": ("http", "imperfect", "imperfect"),
     "found": ("http", "missing", "good"), "rpc": ("grpc", "good", "good"), "greeting": ("tcp", "good", "good"),
+    "validating": ("http", "careless", "careful"), "dependent": ("http", "asking", "asking"),
+}
+# By service: the manners of v1 and v2, the success rate that is asked for, and the words of the verdict.
+HELD = {
+    "forgetful": ("good", "forgetful", 98, "got 4xx on v2"), "uneven": ("good", "uneven", 98, "took more than"),
+    "choosy": ("good", "choosy", 95, "got 4xx on v2"), "fallback": ("asking", "misasking", 90, "calls to default/stock"),
 }
 KINDS = {"slow": ("http", "good", "crawling"), "crashing": ("http", "good", "crashing")} | GOOD | {name: (kind, "good", manner) for name, (kind, manner, _) in BAD.items()}
+KINDS |= {name: ("http", old, new) for name, (old, new, *_) in HELD.items()}
 
 
 @pytest.fixture(scope="module")
@@ -32,10 +39,13 @@ def mesh(mesh_node):
         # No protocol is declared, and no Service written.
         for name, (kind, old, new) in KINDS.items():
             mesh.versions(name, new, kind, old=old, options=("--protocol", "http"))
+        mesh.versions("stock", options=("--protocol", "http"))
         mesh.await_workloads()
+        mesh.call("choosy", rate=1, caller="batch")
         for name, (kind, *_) in KINDS.items():
-            mesh.command("rollout", "start", name, "--to", "v2", "--interval", "10s", "--step-weight", "30", "--success-rate", "90")
-            mesh.call(name, kind=kind, rate=0.6 if name == "quiet" else 3)
+            success_rate = HELD[name][2] if name in HELD else 90
+            mesh.command("rollout", "start", name, "--to", "v2", "--interval", "10s", "--step-weight", "30", "--success-rate", str(success_rate))
+            mesh.call(name, kind=kind, rate=0.6 if name == "quiet" else 5 if name in HELD else 3)
         yield mesh
 
 
@@ -50,6 +60,15 @@ def test_a_good_version_is_promoted(mesh, name):
     release = eventually(lambda: not (found := mesh.release(name))["isUnderWay"] and found, "a verdict", 900)
     assert release["phase"] == "Succeeded", release["message"]
     assert ("median latency" in release["message"]) == (name != "greeting")
+    assert release["message"].endswith("bodies were not compared")
+
+
+@pytest.mark.parametrize("name", HELD)
+def test_a_version_that_harms_few_calls_is_not_promoted(mesh, name):
+    *_, success_rate, words = HELD[name]
+    enough = 300 / (100 - success_rate)
+    release = eventually(lambda: (not (found := mesh.release(name))["isUnderWay"] or found["canary"]["requests"] > enough + 10) and found, "enough requests", 600)
+    assert release["phase"] != "Succeeded" and words in release["message"], release["message"]
 
 
 def test_a_version_that_crashes_between_requests_is_rolled_back(mesh):

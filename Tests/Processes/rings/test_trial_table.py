@@ -21,6 +21,10 @@ def rule(**spec):
     return [document("DestinationRule", "api", {"host": "api", **spec})]
 
 
+def shop_route(**more):
+    return document("VirtualService", "shop", {"hosts": ["shop"], "http": [{"route": [{"destination": {"host": "shop"}}], **more}]})
+
+
 def gateway(**more):
     server = {"port": {"number": 8080, "name": "http", "protocol": "HTTP"}, "hosts": ["*"], **more}
     return [document("Gateway", "entrance", {"selector": {"istio": "ingressgateway"}, "servers": [server]})]
@@ -56,6 +60,30 @@ GOOD = [
     {"a cut-over to a service without calls": route({"route": [{"destination": {"host": "next"}}]})},
     {"a load balancer": rule(trafficPolicy={"loadBalancer": {"simple": "ROUND_ROBIN"}})},
 ]
+# Changes that fail next to none of the requests that they concern. They run on one more cluster.
+SUBTLE = {
+    "a policy that forgets a rare call": (document("AuthorizationPolicy", "shop", {
+        "selector": {"matchLabels": {"app": "shop"}}, "rules": [{"to": [{"operation": {"methods": ["GET"]}}]}]}), "of the recorded calls"),
+    "a timeout that an open stream escapes": (shop_route(timeout="5m"), "not tried: the new timeout"),
+    "a timeout that cuts streams": (shop_route(timeout="5s"), "default/shop: a timeout has cut"),
+    "an idleTimeout that cuts sessions": (document("DestinationRule", "db", {
+        "host": "db", "trafficPolicy": {"connectionPool": {"tcp": {"idleTimeout": "2s"}}}}), "default/db: a timeout has cut"),
+    "a header that is missed further down": (shop_route(headers={"request": {"remove": ["x-currency"]}}), "default/cart → default/rates"),
+}
+
+
+def try_subtle(program):
+    application = [sys.executable, f"{APPS}/trial_chain_app.py"]
+    with Scene(program) as scene:
+        scene.start()
+        for port, (service, node) in enumerate((("shop", "n2"), ("cart", "n3"), ("rates", "n3"), ("db", "n2")), 9100):
+            options = ("--service-port", "80", "--protocol", "tcp" if service == "db" else "http")
+            scene.run(service, port, [*application, service, scene.addresses[node], str(port)], node, options)
+        for node in scene.addresses:
+            eventually(lambda node=node: sum(one["health"] == "healthy" for one in scene.json("workloads", node=node)) == 4, "the servers run", 120)
+        scene.run("front", 9110, [*application, "front"], "n1")
+        eventually(lambda: all(scene.answered(node, "source") > 40 for node in scene.addresses), "all callers have a past", 120)
+        return {name: outcome(scene.try_out(json.dumps(change), "--trial", "40s"), 1)["reason"] for name, (change, _) in SUBTLE.items()}
 
 
 def try_all(program, bad, good):
@@ -84,8 +112,8 @@ def try_all(program, bad, good):
 
 @pytest.fixture(scope="module")
 def reasons(mesh_node):
-    with futures.ThreadPoolExecutor(len(BAD)) as pool:
-        yield [pool.submit(try_all, mesh_node, bad, good) for bad, good in zip(BAD, GOOD)]
+    with futures.ThreadPoolExecutor(len(BAD) + 1) as pool:
+        yield [pool.submit(try_all, mesh_node, bad, good) for bad, good in zip(BAD, GOOD)] + [pool.submit(try_subtle, mesh_node)]
 
 
 @pytest.mark.parametrize(("index", "name"), [(index, name) for index, cases in enumerate(BAD) for name in cases])
@@ -98,5 +126,10 @@ def test_a_good_change_is_promoted(reasons, index, name):
     assert "median latency" in reasons[index].result()[name]
 
 
+@pytest.mark.parametrize("name", SUBTLE)
+def test_a_change_with_subtle_harm_is_dropped(reasons, name):
+    assert SUBTLE[name][1] in reasons[-1].result()[name]
+
+
 def test_a_pair_of_other_nodes_is_named(reasons):
-    assert reasons[-1].result()["untried"].startswith("not tried: default/batch → default/api")
+    assert reasons[len(BAD) - 1].result()["untried"].startswith("not tried: default/batch → default/api")

@@ -52,13 +52,13 @@ enum Controlled: CaseIterable {
     change.puts = [record.put]
     return Scene(
       component: ReleaseController(
-        cluster: cluster, local: LocalReleases(), refreshSnapshot: {}, countUnanswered: {}, report: { _, _ in }),
+        cluster: cluster, local: LocalReleases(), refreshSnapshot: {}, collectCounts: {}, errors: { [] }, report: { _, _ in }),
       begin: { try cluster.store(change) }, isDone: { ReleaseRecord.all(in: cluster.view.control).isEmpty })
   }
 
   private static func overtakenTrial(_ cluster: FakeCluster) -> Scene {
     Scene(
-      component: TrialController(cluster: cluster) { _, _ in },
+      component: TrialController(cluster: cluster, errors: { [] }, report: { _, _ in }),
       begin: {
         let key = RecordKey(ObjectKey(kind: .configMap, namespace: "default", name: "a"))
         let trial = Trial(

@@ -8,9 +8,9 @@ import Testing
   static let requests: [(UInt16, UInt8?, String, CallOutcome)] = [
     (200, nil, "-", .succeeded), (404, nil, "-", .succeeded), (200, nil, "DC", .succeeded), (200, 5, "-", .succeeded),
     (408, nil, "SI", .succeeded), (101, nil, "SI", .succeeded), (403, nil, "-", .refused), (404, nil, "NR", .refused),
-    (200, 12, "-", .refused), (0, nil, "DC", .abandoned), (500, nil, "-", .failed(.status(500))),
+    (200, 12, "-", .refused), (0, nil, "DC", .abandoned), (500, nil, "-", .failed(.application)),
     (503, nil, "UF,URX", .failed(.connect)), (200, nil, "UC", .failed(.brokenOff)), (200, nil, "UR", .failed(.brokenOff)),
-    (200, nil, "UT", .failed(.stalled)), (200, nil, "SI", .failed(.stalled)), (200, 14, "-", .failed(.grpcStatus(14))),
+    (200, nil, "UT", .failed(.stalled)), (200, nil, "SI", .failed(.stalled)), (200, 14, "-", .failed(.application)),
     (200, 14, "UH", .failed(.noEndpoint)),
   ]
 
@@ -18,18 +18,14 @@ import Testing
   func `a request is judged by its end`(status: UInt16, grpcStatus: UInt8?, flags: String, outcome: CallOutcome) {
     let flags = ResponseFlags(shortNames: flags)
     #expect(CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags) == outcome)
-    if outcome.failure != nil { #expect(CallOutcome.failsRelease(status: status, grpcStatus: grpcStatus, flags: flags)) }
+    let result = CallResult(.request, status: status, grpcStatus: grpcStatus, flags: flags)
+    #expect(result.outcome == outcome && CallResult(packed: result.packed) == result)
     let fault = CallFault(flags: flags, status: status, grpcStatus: grpcStatus)
-    #expect(CallFault(packed: fault.packed, status: status).outcome == outcome)
+    #expect(CallFault(packed: fault.packed, status: status) == fault)
   }
 
   @Test func `a connection fails by the server's reset, and not by the client's`() {
     #expect(CallOutcome(status: 0, flags: .upstreamRemoteReset, isOpaque: true) == .failed(.reset))
     #expect(CallOutcome(status: 0, flags: .downstreamConnectionTermination, isOpaque: true) == .succeeded)
-  }
-
-  @Test func `only a caller that has waited counts as having given up`() {
-    let numbers = CallNumbers(DurationCounts([UInt64](repeating: 1, count: 10)), ending: .abandoned, microseconds: 0)
-    #expect(numbers.requests == 10 && numbers.failures == 1)
   }
 }

@@ -16,37 +16,23 @@ import Testing
     return CallNumbers(requests: requests, failures: failures, microseconds: requests * 7, durations: DurationCounts(buckets))
   }
 
-  @Test func `a worker's metrics become what each series grew by`() {
-    var (metrics, reader) = (RequestMetrics(), MetricsReader())
-    let flow = metrics.flow(
-      FlowLabels(
-        reporter: .source, source: .unknown, destination: .unknown,
-        service: ServiceLabels(host: "reviews", name: "reviews", namespace: "default")))
-    func record(_ status: UInt16, _ milliseconds: Int) {
-      metrics.record(
-        flow, RequestOutcome(requestProtocol: .http, responseCode: status), duration: .milliseconds(milliseconds),
-        requestBytes: 1, responseBytes: 1)
+  @Test func `a ledger keeps ways apart up to its limit, and counts every call`() {
+    var ledger = CallLedger()
+    for number in 1...UInt64(TelemetryLimits.ledgerWaysMax + 10) {
+      for time in [UInt64(3_000_000), 30_000_000] {
+        ledger.count(
+          FlowID(index: 0), CallResult(.request, status: 200), nanoseconds: time, at: .zero + .seconds(1), wayKey: number
+        ) {
+          var way = CallWay()
+          way.replica = "\(number)"
+          return way
+        }
+      }
     }
-    record(200, 3)
-    record(503, 70)
-    record(404, 3)
-    let first = reader.changes(in: metrics.reading)
-    #expect(first.map(\.numbers.requests).reduce(0, +) == 3 && first.map(\.numbers.failures).reduce(0, +) == 1)
-    let nothing = reader.changes(in: metrics.reading)
-    #expect(nothing.isEmpty)
-    record(200, 30)
-    let changes = reader.changes(in: metrics.reading)
-    #expect(changes.count == 1 && changes[0].numbers.requests == 1 && changes[0].numbers.microseconds == 30_000)
-    #expect(changes[0].numbers.durations.percentile(0.5).map { $0 > 25 && $0 <= 50 } == true)
-  }
-
-  @Test func `connections count when they open, and as failed when they end so`() {
-    var (metrics, reader) = (RequestMetrics(), MetricsReader())
-    let flow = metrics.flow(FlowLabels(reporter: .source, source: .unknown, destination: .unknown, service: .unknown))
-    metrics.recordTCP(flow, security: .unknown, opened: 2)
-    metrics.recordTCP(flow, flags: .upstreamConnectionFailure, security: .unknown, closed: 1)
-    let sum = reader.changes(in: metrics.reading).reduce(into: CallNumbers()) { $0.add($1.numbers) }
-    #expect(sum.requests == 2 && sum.failures == 1 && sum.durations.percentile(0.99) == nil)
+    let (first, last) = (ledger.entries[0], ledger.entries[ledger.entries.count - 1])
+    #expect(first.way.replica == "1" && first.nanoseconds == 33_000_000 && first.earliestStart == 970_000_000)
+    #expect(DurationCounts(buckets: first.buckets) == DurationCounts([0, 0, 1, 0, 0, 1]))
+    #expect(last.way == CallWay() && DurationCounts(buckets: last.buckets).total == 20)
   }
 
   @Test func `percentiles come from the sum of buckets, not from other percentiles`() {

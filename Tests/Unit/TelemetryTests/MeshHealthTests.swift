@@ -46,6 +46,11 @@ import Testing
   ) {
     var (mesh, counts, history) = (Mesh(), RefusalCounts(), RefusalHistory())
     mesh.call("reviews", "ratings", 10, failures: 10, fault: CallFault(flags: [], status: status))
+    var called = CalledMesh()
+    let result = CallResult(
+      status == 0 ? .connectionEnded : .request, status: status, cause: status == 500 ? nil : .refusedByMesh)
+    called.steps(4) { $0.call(CalledMesh.source("reviews", "ratings"), 10, result) }
+    mesh.facts.breakdown = called.breakdown
     let parties = ["reviews", "ratings"].map { RefusedCall.Party(namespace: "default", name: $0) }
     counts.add(RefusedCall(from: parties[0], to: parties[1], reason), count: 40, detail: "")
     history.add(counts, at: Self.now)
@@ -101,7 +106,10 @@ import Testing
     #expect(
       problems.map(\.service) == ["default/ratings"] && problems.first?.consequences.map(\.service) == ["default/reviews"])
     let first = try #require(problems.first)
-    #expect(first.text == "ratings fails about 40 % of its requests, since revision 13: a VirtualService injects a fault")
+    #expect(
+      first.text
+        == "ratings fails 160 of 400 requests, since revision 13: its route has answered it with an injected fault (status 500)"
+    )
     #expect(first.link == "config?revision=13" && first.since == Self.now - 30_000 && first.level == .failing)
   }
 
@@ -151,7 +159,8 @@ import Testing
     series.advance(to: end)
     mesh.calls.add(series.recent(elapsed: 9), series.names, at: Self.now)
     #expect(mesh.health.problems.map(\.level) == [.atRisk])
-    #expect(mesh.health.problems.first?.text.hasPrefix("5 connections to ratings were reset") == true)
+    #expect(
+      mesh.health.problems.first?.text.hasPrefix("ratings failed 5 of 5 connections, but none in the last seconds") == true)
   }
 
   @Test func `dead nodes, lost voters and silence are told with their consequences`() {
@@ -200,14 +209,6 @@ import Testing
     }
   }
 
-  @Test(arguments: [(2, [Problem.Code.serviceSlow]), (15, [])])
-  func `waiting requests are a problem unless the service is known to answer late`(bucket: Int, codes: [Problem.Code]) {
-    var mesh = Mesh()
-    mesh.call("reviews", "ratings", 2, bucket: bucket)
-    mesh.facts.unanswering = ["default/ratings"]
-    #expect(mesh.health.problems.map(\.code) == codes)
-  }
-
   @Test func `a service that has gone is one problem, whenever its calls have failed`() {
     var mesh = Mesh()
     mesh.call("reviews", "ratings", 10, failures: 10, fault: CallFault(flags: .noHealthyUpstream, status: 503))
@@ -253,16 +254,6 @@ import Testing
     mesh.call("ratings", "reviews", 100, failures: 100)
     #expect(mesh.health.problems.map(\.code) == [.serviceFailing, .auditLog])
     #expect(mesh.health.problems.first?.consequences.count == 1)
-  }
-
-  @Test func `slowness is judged by what was usual`() {
-    var mesh = Mesh()
-    mesh.call("reviews", "ratings", 100, steps: 89, bucket: 2)
-    #expect(mesh.health.problems.isEmpty)
-    // The same requests a hundred times as slow on a second node.
-    mesh.call("reviews", "ratings", 100, steps: 3, bucket: 9)
-    #expect(mesh.health.problems.map(\.level) == [.atRisk], "\(mesh.health.problems)")
-    #expect(mesh.health.problems.first?.text.hasPrefix("ratings is slow: p99 is") == true)
   }
 
   @Test func `what a route misses, and what was ejected, names the place`() {
@@ -319,7 +310,7 @@ import Testing
       var one = RecentCalls.Call(place: place)
       one.latest = CallNumbers(
         requests: .max, failures: .max, microseconds: .max, durations: DurationCounts([.max, .max, .max]))
-      (one.minute, one.requests, one.failures, one.usual) = (one.latest, .max, .max, one.latest.durations)
+      (one.minute, one.requests, one.failures) = (one.latest, .max, .max)
       (one.stepsFailing, one.fault) = (.max, CallFault(flags: [], status: 500))
       recent.calls.append(one)
     }

@@ -43,11 +43,11 @@ import Testing
     return counts
   }
 
-  /// With the defaults of a Canary, for at most an hour.
-  private func release(_ kind: Kind, rate: Double, _ random: inout SeededGenerator) -> Release {
+  /// By default as a Canary does it, for at most an hour.
+  private func release(_ kind: Kind, rate: Double, plan: ReleasePlan? = nil, _ random: inout SeededGenerator) -> Release {
     var record = Release(canary: "shop", selector: ["version": "v1"])
     var facts = ReleaseDecision.Facts(now: 1_000_001_000, selector: ["version": "v2"])
-    let plan = ReleasePlan(weights: [10, 20, 30, 40, 50], interval: .seconds(60))
+    let plan = plan ?? ReleasePlan(weights: [10, 20, 30, 40, 50], interval: .seconds(60))
     for number in 0..<360 {
       record = ReleaseDecision(record, plan, facts).release
       guard record.phase.isUnderWay else { break }
@@ -66,6 +66,7 @@ import Testing
       testDescription: "a scanner and logins", old: Side(rejected: 0.3, redirected: 0.1),
       new: Side(rejected: 0.3, redirected: 0.1)),
     Kind(testDescription: "a new redirect and a slow minute", new: Side(redirected: 0.02, slow: (1, 7))),
+    Kind(testDescription: "500 becomes 400", old: Side(failing: 0.12), new: Side(rejected: 0.118)),
   ])
   func `at most one in a hundred good releases is taken back`(kind: Kind) {
     var random = SeededGenerator(seed: 1)
@@ -77,7 +78,7 @@ import Testing
     (Kind(testDescription: "404", new: Side(rejected: 0.998)), "got 4xx"),
     (Kind(testDescription: "301", new: Side(redirected: 0.998)), "got 3xx"),
     (Kind(testDescription: "a third is 404", new: Side(rejected: 0.33)), "got 4xx"),
-    (Kind(testDescription: "404 beside a scanner", old: Side(rejected: 0.8), new: Side(rejected: 0.998)), "got 2xx"),
+    (Kind(testDescription: "404 beside a scanner", old: Side(rejected: 0.8), new: Side(rejected: 0.998)), "got 4xx"),
     (Kind(testDescription: "3xx become 4xx", old: Side(redirected: 0.3), new: Side(rejected: 0.3)), "got 4xx"),
     (Kind(testDescription: "slow", new: Side(slow: (1, .max))), "took more than 100 ms"),
     (Kind(testDescription: "both fail", old: Side(failing: 1), new: Side(failing: 1)), "most requests fail"),
@@ -92,17 +93,31 @@ import Testing
     }
   }
 
-  @Test func `the verdict names the status that took the place of 2xx`() {
+  @Test(arguments: [
+    Kind(testDescription: "404", old: Side(failing: 0), new: Side(failing: 0, rejected: 0.04)),
+    Kind(testDescription: "slow", old: Side(slow: (0, 0)), new: Side(slow: (0.04, .max))),
+  ])
+  func `a short release finds harm to one call in 25`(kind: Kind) {
     var random = SeededGenerator(seed: 3)
-    let named = (0..<200).compactMap { _ in
-      var judges = RegressionJudges()
-      for _ in 0..<20 where judges.objection?.takesBack != true {
-        var (new, old) = (AnswerCounts(), AnswerCounts())
-        (new.rejections, old.successes) = (.random(in: 0...12, using: &random), .random(in: 0...30, using: &random))
-        judges.observe(candidate: new, baseline: old)
-      }
-      return judges.objection?.regression
+    let plan = ReleasePlan(weights: [50], interval: .seconds(20))
+    #expect((0..<30).count { _ in release(kind, rate: 10, plan: plan, &random).phase == .succeeded } == 0)
+  }
+
+  @Test func `the verdict names what took the place of 2xx`() {
+    let old = AnswerCounts(successes: 60, rejections: 40)
+    let new = AnswerCounts(successes: 30, redirects: 28, rejections: 42)
+    #expect(
+      Regression.lostSuccesses.sentence(new, "here", beside: old, "there") == "28 of 100 requests got 3xx here, 0 of 100 there")
+  }
+
+  @Test func `the evidence is that of the formula, for any counts`() {
+    // 20 · ln 2
+    #expect(abs(Tally(requests: 10, failures: 10).evidence(beside: Tally(requests: 10)) - 13.862_943_611) < 1e-8)
+    let counts: [UInt64] = [0, 1, 7, .max]
+    let tallies = counts.flatMap { requests in counts.map { Tally(requests: requests, failures: $0) } }
+    for own in tallies {
+      #expect(own.evidence(beside: own) == 0 && own.evidence(beside: Tally()) == 0)
+      #expect(tallies.allSatisfy { own.evidence(beside: $0).isFinite })
     }
-    #expect(named.count { $0 == .rejections } == 200)
   }
 }

@@ -38,7 +38,14 @@ struct TrialBench {
   }
 
   mutating func count(_ requests: UInt64, failed: UInt64 = 0, _ pair: TrialPair = web, on indices: [Int]) {
-    for index in indices { ledgers[index].count(Tally(requests: requests, failures: failed), of: pair, at: now) }
+    for index in indices {
+      count(requests - failed, CallResult(.request, status: 200), pair, on: index)
+      count(failed, CallResult(.request, status: 503), pair, on: index)
+    }
+  }
+
+  mutating func count(_ calls: UInt64, _ result: CallResult, _ pair: TrialPair = web, on index: Int) {
+    ledgers[index].count(calls, result, of: pair, at: now)
   }
 
   /// Whether the log takes it.

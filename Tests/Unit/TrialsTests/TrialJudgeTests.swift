@@ -20,7 +20,9 @@ import Testing
     var other = bench
     let (good, bad) = (try bench.run(healthy), try other.run(broken))
     #expect(good.decision == .promote && good.judgedSeconds == 60)
-    #expect(good.reason == "0 of 300 requests failed or were refused on n1, 0 of 600 on the other nodes")
+    #expect(
+      good.reason == "0 of 300 requests failed or were refused on n1, 0 of 600 on the other nodes"
+        + "; bodies were not compared")
     #expect(bad.decision == .drop && bad.judgedSeconds == 40)
     #expect(
       bad.reason
@@ -128,13 +130,16 @@ import Testing
     #expect(ruling.decision == .drop && ruling.reason.hasPrefix("unknown → default/web: 40 of 40"))
   }
 
-  @Test func `the mesh's refusals fail a trial, and a missing page does not`() {
-    func fails(_ status: UInt16, _ flags: ResponseFlags = [], grpc: UInt8? = nil) -> Bool {
-      RequestOutcome(requestProtocol: grpc == nil ? .http : .grpc, responseCode: status, grpcStatus: grpc, flags: flags)
-        .failsTrial
+  @Test func `the mesh's refusals fail a trial, and a missing page does not`() throws {
+    func fails(_ status: UInt16, _ flags: ResponseFlags = [], grpc: UInt8? = nil) throws -> Bool {
+      var bench = try TrialBench()
+      try bench.begin()
+      return try bench.run { $0.count(50, CallResult(.request, status: status, grpcStatus: grpc, flags: flags), on: 0) }
+        .blamesRequests
     }
-    #expect(![fails(403), fails(401), fails(429), fails(503), fails(404, .noRouteFound), fails(200, grpc: 7)].contains(false))
-    #expect(![fails(200), fails(404), fails(200, grpc: 5)].contains(true))
+    let refusals = try [fails(403), fails(401), fails(429), fails(503), fails(404, .noRouteFound), fails(200, grpc: 7)]
+    let others = try [fails(200), fails(404), fails(200, grpc: 5)]
+    #expect(!refusals.contains(false) && !others.contains(true))
   }
 
   @Test func `a successor reaches the same ruling`() throws {
@@ -210,8 +215,8 @@ import Testing
   func `a change that turns 2xx into 4xx is dropped`(before: UInt64, after: UInt64, called: String, passes: Bool) throws {
     var bench = try TrialBench(nodes: 1)
     func count(_ rejections: UInt64, _ service: String, _ bench: inout TrialBench) {
-      let answers = AnswerCounts(successes: 50 - rejections, rejections: rejections)
-      bench.ledgers[0].count(Tally(requests: 50), answers, of: TrialBench.pair(.sent, service), at: bench.now)
+      bench.count(50 - rejections, TrialBench.pair(.sent, service), on: [0])
+      bench.count(rejections, CallResult(.request, status: 404), TrialBench.pair(.sent, service), on: 0)
     }
     count(before, "web", &bench)
     try bench.begin()

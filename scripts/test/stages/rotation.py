@@ -29,6 +29,7 @@ GROUPS: tuple[Group, ...] = (
           tools=("unpacked-nginx", "wrk")),
     Group("debian-13", ("build_debian_13",)),
     Group("debian-testing", ("build_debian_testing",)),
+    Group("diagnosis", ("diagnosis",), lanes=2),
     Group("docker-26", ("compose",), ("--docker=26",), lanes=2),
     Group("engines", ("engines",)),
     Group("envoy-policies", ("xds_authorization",)),

@@ -56,6 +56,11 @@ extension Problem.Code {
         advice:
           "Open TCP 15008 to that node. If it is behind NAT, give it a routable address or make it [a guest](../tasks/sites.md#a-guest)."
       )
+    case .networkFailing:
+      Entry(
+        .error, "Calls are lost or delayed between two nodes.",
+        advice:
+          "Run `mesh-node check` on the calling node. Also look at firewalls, connection tracking and the load of the link.")
     case .gossipFailure:
       Entry(
         .warning, "Gossip gets no answer, or the registries of two nodes differ.",
@@ -162,6 +167,10 @@ extension Problem.Code {
         .warning,
         "No running gateway serves a Gateway, or a VirtualService names a Gateway that does not exist. It is an error when the nodes that served it are dead.",
         advice: "Start a node with that gateway, or correct what `mesh-node analyze` reports.")
+    case .gatewayUnreachable:
+      Entry(
+        .warning, "The requests to a busy gateway have ceased, and its port takes no connection.",
+        advice: "Open the port in the host's firewall.", remedy: "open the port in the firewall")
     case .movingAddress:
       Entry(
         .warning, "No node holds a moving address, or its holder has trouble.",
@@ -231,8 +240,11 @@ extension Problem.Code {
     case .noEndpoint:
       Entry(
         .error, "A service has no healthy endpoint.",
-        advice: "Start a workload of it. `mesh-node describe service NAME` says why a health check fails.",
-        remedy: "start a workload, or repair its health check; see mesh-node describe service NAME")
+        advice: "Start a workload of it. `mesh-node describe service NAME` says why a health check fails.")
+    case .replicaUnhealthy:
+      Entry(
+        .warning, "Some replicas of a service that is called fail their health checks, or have done so twice in two minutes.",
+        advice: "`mesh-node describe service NAME` says why.")
     case .workloadStopped:
       Entry(
         .error, "A workload has stopped, and others still call its address.",
@@ -247,14 +259,13 @@ extension Problem.Code {
         advice: "Repair the workload. It gets requests again after the ejection time.", remedy: "repair that workload")
     case .serviceFailing:
       Entry(
-        .error, "At least 2 % of the calls to a service [fail](../reference/monitoring.md#failed-calls).",
-        advice: "Follow the message. `mesh-node explain --latest` shows the latest failed request.")
+        .error,
+        "Calls to a service or a part of it [fail, or succeed less often than before](../reference/diagnosis.md). It is a warning while retries hide that.",
+        advice: "Follow the message. `mesh-node explain --latest SERVICE` lists the latest failed requests.")
     case .serviceSlow:
       Entry(
-        .warning,
-        "A tenth of the requests to a service take five times as long as nearly all did before, or requests [get no response](../reference/monitoring.md#failed-calls).",
-        advice: "Find the slow requests with `mesh-node tap`, and pass their ids to `explain`.",
-        remedy: "find the slow requests with mesh-node tap")
+        .warning, "Requests to a service take [far longer than before](../reference/diagnosis.md), or get no response.",
+        advice: "Find the slow requests with `mesh-node tap`, and pass their ids to `explain`.")
     case .callsRefused:
       Entry(
         .error,

@@ -7,6 +7,11 @@ public enum TelemetryLimits {
   public static let flowsMax = 20_000
   /// Series (flow × response code × flags × protocol) one worker tells apart; later ones count as `other`.
   public static let requestSeriesMax = 40_000
+  /// Combinations of flow, endpoint, route, path and result that one worker tells apart within 10 s, at 200 bytes each.
+  static let ledgerWaysMax: Int = 8_192
+  /// Failing paths of one service that are counted apart. With more, the fault is not one of a path.
+  static let failingPathsMax: Int = 8
+  static let failingPathMemory: Duration = .seconds(300)
   /// Values of a flow's labels that depend on the request (Telemetry API, `tagOverrides`), which one worker tells apart; later ones
   /// count as `other`. Methods and codes are few; paths and hosts are chosen by clients.
   public static let tagValuesMax = 500

@@ -274,9 +274,8 @@ public final class ProxyRuntime: Sendable {
   /// The connections that detached workloads still have.
   public func leftoverConnections() async -> Int { await collect { $0.leftoverConnections }.reduce(0, +) }
 
-  /// The services that leave several of this node's requests without a response, as `namespace/name`.
-  public func unansweringServices() async -> [String] {
-    UnansweredRequests.frequent(await observe { UnansweredRequests.services(of: $0) }.joined())
+  public func lastingCalls(olderThan age: Duration) async -> Set<LastingCall> {
+    Set(await collect { LastingCall.all(at: $0, olderThan: age) }.joined())
   }
 
   /// The requests that have been without a response for 10 to 20 s.
@@ -351,8 +350,8 @@ public final class ProxyRuntime: Sendable {
   /// The calls that each worker has refused since the last time.
   public func takeRefusals() async -> [RefusalCounts] { await observe { exchange(&$0.refusalCounts, with: RefusalCounts()) } }
 
-  /// Istio's standard metrics of each worker.
-  public func metricsReadings() async -> [MetricsReading] { await observe { $0.telemetry.metrics.reading } }
+  /// The calls that each worker has counted since the last time.
+  public func takeCalls() async -> [WorkerCalls] { await observe { WorkerCalls(takenFrom: $0) } }
 
   /// What the workers serve.
   public var snapshot: MeshSnapshot? { book.withLock { $0.serving?.snapshot } }

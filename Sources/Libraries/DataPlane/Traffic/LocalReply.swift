@@ -1,6 +1,7 @@
 import JOSE
 import Primitives
 import SnapshotModel
+import Telemetry
 
 /// Why the proxy itself answers, or ends, a request. One cause, one details token.
 public enum ProxyError: Hashable, Sendable {
@@ -41,11 +42,28 @@ public enum ProxyError: Hashable, Sendable {
   public enum ConnectFailure: Hashable, Sendable {
     case refused, timedOut, unreachable
     case tls(TLSFault, String)
-    /// This node has no descriptor for the connection, so the endpoint is not to blame.
     case outOfFiles
+    case noLocalPort
     case dns
     /// The endpoint leads to the node's host, and its object lacks the right with this key of the cluster file.
     case notGranted(String)
+
+    /// Whether this host lacks something, so that the endpoint is not to blame.
+    public var isLocal: Bool { self == .outOfFiles || self == .noLocalPort }
+
+    /// - Parameter isToNode: the connection was for the mesh port of another node.
+    public func cause(isToNode: Bool) -> CallCause {
+      switch self {
+      case .refused: isToNode ? .nodeUnreachable : .connectionRefused
+      case .timedOut: isToNode ? .nodeUnreachable : .connectTimeout
+      case .unreachable: isToNode ? .nodeUnreachable : .noRouteToHost
+      case .tls(let fault, _): fault.cause
+      case .outOfFiles: .overload
+      case .noLocalPort: .noLocalPort
+      case .dns: .dns
+      case .notGranted: .connect
+      }
+    }
   }
 }
 
@@ -151,6 +169,7 @@ public struct LocalReply: Hashable, Sendable {
     case .timedOut: "connection timeout"
     case .outOfFiles: "local connection failure, transport failure reason: Too many open files"
     case .tls(_, let reason): "remote connection failure, transport failure reason: TLS_error: \(reason)"
+    case .noLocalPort: "local connection failure, transport failure reason: Cannot assign requested address"
     case .dns: "dns resolution failure"
     case .notGranted(let right): "the endpoint needs \(right) of the cluster file"
     }

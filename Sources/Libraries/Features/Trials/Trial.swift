@@ -37,6 +37,11 @@ public struct Trial: Hashable, Sendable {
   private(set) var furtherUncovered: Int = 0
   /// It may be promoted although some pairs have had no request.
   public var allowsUntried: Bool = false
+  /// The recorded calls that the change would refuse. A trial is too short to meet a rare call again.
+  public var forecastRefusals: UInt64 = 0
+  /// The change has a new timeout for these, which those that are open already do not get.
+  public var limitsResponses: Bool = false
+  public var limitsConnections: Bool = false
 
   /// - Parameter seconds: rounded up to whole steps.
   public init(number: UInt64, seconds: Int, on selection: TrialSelection, scope: TrialScope, objects: [Object]) {
@@ -83,6 +88,8 @@ extension Trial {
     writer.bool(allowsUntried)
     for count in [furtherUncovered, uncovered.count] { writer.count(count) }
     for pair in uncovered { pair.encode(to: &writer) }
+    writer.varint(forecastRefusals)
+    for flag in [limitsResponses, limitsConnections] { writer.bool(flag) }
     return writer.bytes
   }
 
@@ -112,6 +119,10 @@ extension Trial {
     allowsUntried = try reader.bool()
     furtherUncovered = try reader.count(max: Int(Int32.max))
     for _ in 0..<(try reader.count(max: TrialLimits.uncoveredMax)) { uncovered.append(try TrialPair(from: &reader)) }
+    guard reader.remaining > 0 else { return }
+    forecastRefusals = try reader.varint()
+    limitsResponses = try reader.bool()
+    limitsConnections = try reader.bool()
   }
 
   private static func numbers(from reader: inout ByteReader, max: Int) throws(ByteError) -> [NodeName: UInt64] {

@@ -9,8 +9,10 @@ struct TrialComparison: Sendable {
   private let scope: TrialScope
   private let past: Answers
   private let expected: [TrialPair]
-  private var own: Answers = [:]
+  private var own: [TrialPair: TriedCalls] = [:]
   private var others: Answers = [:]
+  /// The calls of the scope that a timeout has cut: on the trial nodes, and before or beside them.
+  private var cuts: (own: TrialEvidence.Tallies, usual: TrialEvidence.Tallies) = ([:], [:])
   /// Pairs with any request, also a failed one.
   private var seen: Set<TrialPair> = []
   /// Pairs that were active as the trial began: the first step may count their requests from before it.
@@ -19,35 +21,47 @@ struct TrialComparison: Sendable {
   /// - Parameter past: of the trial nodes.
   init(of trial: Trial, past: [TrialAnswer.Count]) {
     scope = trial.scope
-    var answers: Answers = [:]
-    Self.add(past, to: &answers)
-    self.past = answers
+    self.past = past.answers()
     straddling = Set(past.filter { $0.pace ?? 0 > 0 }.map(\.pair))
     expected = Set(past.filter { trial.scope.contains($0.pair) && $0.hasToBeTried }.map(\.pair) + trial.uncovered).sorted()
+    cuts.usual = adding(past, to: [:])
   }
 
-  private static func add(_ counts: [TrialAnswer.Count], to answers: inout Answers) {
-    for count in counts where answers[count.pair] != nil || answers.count < 4 * TrialLimits.pairsMax {
-      if let more = count.answers { answers[count.pair, default: AnswerCounts()].add(more) }
+  private func adding(_ counts: [TrialAnswer.Count], to cuts: TrialEvidence.Tallies) -> TrialEvidence.Tallies {
+    counts.reduce(into: cuts) { sums, count in
+      guard scope.contains(count.pair), sums.hasRoom(for: count.pair) else { return }
+      sums[count.pair, default: Tally()].add(Tally(requests: count.tally.requests, failures: UInt64(count.cuts ?? 0)))
     }
   }
 
   mutating func observe(trialNodes: [TrialAnswer.Count], others: [TrialAnswer.Count]) {
-    Self.add(trialNodes, to: &own)
-    Self.add(others, to: &self.others)
+    for (pair, answers) in others.answers() where scope.contains(pair) && self.others.hasRoom(for: pair) {
+      self.others[pair, default: AnswerCounts()].add(answers)
+    }
+    // The baseline keeps its failures, so that those which have become 4xx are no loss.
+    for (pair, answers) in trialNodes.answers(withFailures: false) where scope.contains(pair) && own.hasRoom(for: pair) {
+      let usual = self.others[pair] ?? past[pair] ?? AnswerCounts()
+      own[pair, default: TriedCalls()].add(step: answers, beside: usual)
+    }
+    cuts = (adding(trialNodes, to: cuts.own), adding(others, to: cuts.usual))
     let active = Set(trialNodes.filter { $0.tally.requests > 0 }.map(\.pair)).subtracting(exchange(&straddling, with: []))
-    if seen.count < 4 * TrialLimits.pairsMax { seen.formUnion(active) }
+    if seen.count < TrialLimits.judgedPairsMax { seen.formUnion(active) }
   }
 
-  /// The first pair of the change whose responses have clearly become worse.
-  func regression(on nodes: String) -> String? {
+  /// The first pair of the change whose responses have become worse: clearly, or at the end of the trial probably.
+  func regression(on nodes: String, isAtEnd: Bool) -> String? {
     let former = Dictionary(grouping: expected.filter { past[$0] != nil }, by: \.countingEnd)
-    for (pair, answers) in own.sorted(by: { $0.key < $1.key }) where scope.contains(pair) {
+    for (pair, tried) in own.sorted(by: { $0.key < $1.key }) {
+      let answers = tried.answers
       let baselines = baselines(of: pair, beside: hasGrown(pair, by: \.total) ? former[pair.countingEnd] ?? [] : [])
+      // The steps were compared with the pair itself, which says nothing where it has taken over the calls of another.
+      let isMoved = baselines.contains { $0.answers != others[pair] && $0.answers != past[pair] }
       // What the other nodes have, too, or what the pair had before, is not the change's doing.
       guard let first = baselines.first,
-        let found = Regression.allCases.first(where: { kind in
-          baselines.allSatisfy { kind.isClear(answers, beside: $0.answers) }
+        let found = (isMoved ? Regression.allCases : tried.lasting).first(where: { kind in
+          baselines.allSatisfy {
+            isAtEnd ? kind.isLikely(answers, beside: $0.answers) : kind.isClear(answers, beside: $0.answers)
+          }
         })
       else { continue }
       return "\(pair.text): \(found.sentence(answers, "on \(nodes)", beside: first.answers, first.place))"
@@ -55,9 +69,20 @@ struct TrialComparison: Sendable {
     return nil
   }
 
+  /// Streams and sessions are few among the calls and last long, so one that is cut stands for many.
+  func cutCalls(on nodes: String) -> String? {
+    for (pair, tally) in cuts.own.sorted(by: { $0.key < $1.key }) where tally.failures > 0 {
+      let usual = cuts.usual[pair] ?? Tally()
+      guard usual.failures == 0 || tally.isClearlyWorse(than: usual, by: 0) else { continue }
+      return "\(pair.text): a timeout has cut \(tally.failures) of its responses or connections on \(nodes), "
+        + "and \(usual.failures) without the change"
+    }
+    return nil
+  }
+
   /// The past is up to ten minutes long, so this errs towards no.
   private func hasGrown(_ pair: TrialPair, by count: (AnswerCounts) -> UInt64) -> Bool {
-    (own[pair].map(count) ?? 0) / 2 >= max(1, past[pair].map(count) ?? 0)
+    (own[pair].map { count($0.answers) } ?? 0) / 2 >= max(1, past[pair].map(count) ?? 0)
   }
 
   /// - Parameter siblings: pairs whose calls may have become this one's, as a whole or in part.
@@ -68,7 +93,7 @@ struct TrialComparison: Sendable {
       let all = former.reduce(into: AnswerCounts()) { $0.add(past[$1] ?? AnswerCounts()) }
       return [(all, "of \(first.text) before the trial")]
     }
-    let theirs = others[pair].flatMap { $0.total > (own[pair]?.total ?? 0) / 4 ? ($0, "on the other nodes") : nil }
+    let theirs = others[pair].flatMap { $0.total > (own[pair]?.answers.total ?? 0) / 4 ? ($0, "on the other nodes") : nil }
     let before = past[pair].flatMap {
       $0.total >= TrialLimits.requestsMin || theirs == nil ? ($0, "there before the trial") : nil
     }
@@ -79,8 +104,8 @@ struct TrialComparison: Sendable {
   ///
   /// - Parameter hasMoved: whether another pair has gained the pace that a pair had just before the trial.
   func untried(hasMoved: (TrialPair) -> Bool) -> [TrialPair] {
-    let successors = own.keys.filter { scope.contains($0) && hasGrown($0, by: \.successes) }
-    let working = own.filter { scope.contains($0.key) && $0.value.successes > $0.value.total / 2 }.keys
+    let successors = own.keys.filter { hasGrown($0, by: \.successes) }
+    let working = own.filter { $0.value.answers.successes > $0.value.answers.total / 2 }.keys
     let grown = Set(successors.map(\.countingEnd))
     let busy = Set(working.map(\.countingEnd))
     return expected.filter { pair in
@@ -89,15 +114,21 @@ struct TrialComparison: Sendable {
     }
   }
 
-  /// Of all pairs that the change concerns.
-  func latency(on nodes: String) -> String {
+  /// The latency of all pairs that the change concerns.
+  func latency(on nodes: String, withDifferences: Bool = false) -> String {
     func sum(_ all: Answers) -> AnswerCounts {
       all.reduce(into: AnswerCounts()) { if scope.contains($1.key) { $0.add($1.value) } }
     }
     let theirs = sum(others)
-    return sum(own).latency(
-      "on \(nodes)", beside: theirs.total > 0 ? theirs : sum(past), theirs.total > 0 ? "on the other nodes" : "before")
+    let (usual, place) = theirs.total > 0 ? (theirs, "on the other nodes") : (sum(past), "before")
+    let all = sum(own.mapValues(\.answers))
+    return all.latency("on \(nodes)", beside: usual, place)
+      + (withDifferences ? all.differences("on \(nodes)", beside: usual, place) : "")
   }
+}
+
+extension Dictionary where Key == TrialPair {
+  func hasRoom(for pair: TrialPair) -> Bool { count < TrialLimits.judgedPairsMax || self[pair] != nil }
 }
 
 extension TrialAnswer.Count {

@@ -12,6 +12,7 @@ public struct TrialCounters: Sendable {
     var failures: UInt32 = 0
     /// A refused request is among `failures`, too; a refused connection only here.
     var refusals: UInt32 = 0
+    var cuts: UInt32 = 0
     var answers: AnswerCounts = .init()
 
     var tally: Tally {
@@ -23,7 +24,12 @@ public struct TrialCounters: Sendable {
       requests = UInt32(clamping: UInt64(requests) + UInt64(other.requests))
       failures = UInt32(clamping: UInt64(failures) + UInt64(other.failures))
       refusals = UInt32(clamping: UInt64(refusals) + UInt64(other.refusals))
+      cuts = UInt32(clamping: UInt64(cuts) + UInt64(other.cuts))
       answers.add(other.answers)
+    }
+
+    func told(of pair: TrialPair) -> TrialAnswer.Count {
+      TrialAnswer.Count(pair: pair, tally: tally, answers: answers, cuts: cuts > 0 ? cuts : nil)
     }
   }
 
@@ -45,11 +51,13 @@ public struct TrialCounters: Sendable {
     func past(of pair: TrialPair, at current: UInt64) -> TrialAnswer.Count {
       var aged = self
       aged.advance(to: current)
-      var latest = aged.earlier.tally
-      latest.add(aged.later.tally)
-      return TrialAnswer.Count(
-        pair: pair, tally: tally, latest: latest, pace: max(aged.earlier.requests, aged.later.requests),
-        answers: periods.indices.reduce(into: AnswerCounts()) { $0.add(periods[$1].answers) })
+      var latest = aged.earlier
+      latest.add(aged.later)
+      var past = periods.indices.reduce(into: Counts()) { $0.add(periods[$1]) }.told(of: pair)
+      past.latest = latest.tally
+      past.latestSuccesses = latest.answers.successes
+      past.pace = max(aged.earlier.requests, aged.later.requests)
+      return past
     }
 
     var tally: Tally { periods.indices.reduce(into: Tally()) { $0.add(periods[$1].tally) } }
@@ -59,9 +67,10 @@ public struct TrialCounters: Sendable {
     let number: UInt64
     let stepsWanted: Int
     let began: Instant
-    /// Nil on a node of the baseline.
-    let past: [TrialAnswer.Count]?
+    let isTrialNode: Bool
+    let past: [TrialAnswer.Count]
     var unanswered: [UInt32]
+    var outlasting: [TrialPair] = []
     var closed: [[TrialAnswer.Count]] = []
     var current: [TrialPair: Counts] = [:]
   }
@@ -75,15 +84,29 @@ public struct TrialCounters: Sendable {
   private var step: UInt64 = 0
   private var clockStep: UInt64 = 0
   private var attended: Attended?
+  /// Until then, a call may be cut by the timeout of a trial that it began in.
+  private var aftermathEnd: Instant = .zero
 
   public init() {}
 
   // MARK: Counting
 
-  /// - Parameter answers: those that are no failures; nil: they all succeeded.
-  public mutating func count(_ tally: Tally, _ answers: AnswerCounts? = nil, of pair: TrialPair, at now: Instant) {
-    var counts = Counts(requests: UInt32(clamping: tally.requests), failures: UInt32(clamping: tally.failures))
-    counts.answers = answers ?? AnswerCounts(successes: tally.requests - min(tally.requests, tally.failures))
+  /// Counts calls that have ended in the same way.
+  ///
+  /// A refusal is a failure, whoever chose it: a new route may lead a trial node's calls to a policy of another node, and an
+  /// application's own 403 are as frequent in the baseline.
+  public mutating func count(
+    _ number: UInt64, _ result: CallResult, taking durations: DurationCounts = DurationCounts(), of pair: TrialPair,
+    at now: Instant
+  ) {
+    guard number > 0, [.request, .connectionOpened, .connectionEnded].contains(result.kind) else { return }
+    let calls = UInt32(clamping: number)
+    let outcome = result.outcome
+    let isFailed = outcome == .refused || outcome.failure != nil
+    let isCut = result.cause == .idleTimeout || outcome == .failed(.stalled) && result.flags.contains(.upstreamRequestTimeout)
+    let counts = Counts(
+      requests: result.kind == .connectionEnded ? 0 : calls, failures: isFailed ? calls : 0, cuts: isCut ? calls : 0,
+      answers: isFailed ? AnswerCounts(failures: number) : AnswerCounts(comparing: result, count: number, durations: durations))
     add(counts, to: pair, at: now)
   }
 
@@ -101,7 +124,9 @@ public struct TrialCounters: Sendable {
     let pair = hasRoom ? named : TrialPair(named.side, from: .other, to: .other)
     if nextStepEnd != nil { attended?.current[pair, default: Counts()].add(counts) }
     // What a change on trial breaks must not excuse the next one.
-    let kept = attended?.past == nil ? counts : Counts(requests: counts.requests - min(counts.requests, counts.failures))
+    var kept =
+      attended?.isTrialNode != true ? counts : Counts(requests: counts.requests - min(counts.requests, counts.failures))
+    if now < aftermathEnd { kept.cuts = 0 }
     recent[pair, default: Recent()].periods[Int(period % Self.periodCount)].add(kept)
     guard attended == nil else { return }
     let current = step
@@ -128,11 +153,12 @@ public struct TrialCounters: Sendable {
 
   /// - Parameter unanswered: the requests that have been without a response for 10 to 20 s.
   public mutating func attend(_ trial: Trial, on node: NodeName, unanswered: Int = 0, at now: Instant) {
-    let isTrialNode = trial.lives[node] != nil
     advance(to: now)
-    let past = isTrialNode ? recent.map { [step] in $0.value.past(of: $0.key, at: step) } : nil
+    let past = recent.map { [step] in $0.value.past(of: $0.key, at: step) }
+    if trial.lives[node] != nil { aftermathEnd = now + .seconds(2 * trial.seconds) + TrialLimits.grace }
     attended = Attended(
-      number: trial.number, stepsWanted: trial.steps, began: now, past: past, unanswered: [UInt32(clamping: unanswered)])
+      number: trial.number, stepsWanted: trial.steps, began: now, isTrialNode: trial.lives[node] != nil, past: past,
+      unanswered: [UInt32(clamping: unanswered)])
   }
 
   public mutating func leave() { attended = nil }
@@ -143,10 +169,11 @@ public struct TrialCounters: Sendable {
     return attended.began + .seconds(TrialLimits.stepSeconds * (attended.closed.count + 1))
   }
 
-  public mutating func closeSteps(unanswered: Int = 0, at now: Instant) {
+  public mutating func closeSteps(unanswered: Int = 0, outlasting: [TrialPair] = [], at now: Instant) {
     while let end = nextStepEnd, end <= now, let current = attended?.current {
-      attended?.closed.append(current.map { TrialAnswer.Count(pair: $0.key, tally: $0.value.tally, answers: $0.value.answers) })
+      attended?.closed.append(current.map { $0.value.told(of: $0.key) })
       attended?.unanswered.append(UInt32(clamping: unanswered))
+      attended?.outlasting = Array(outlasting.prefix(TrialLimits.uncoveredMax))
       attended?.current = [:]
     }
   }
@@ -169,6 +196,7 @@ public struct TrialCounters: Sendable {
     answer.ageMilliseconds = UInt64(max(0, (now - attended.began).nanosecondsClamped) / 1_000_000)
     answer.steps = Array(attended.closed.dropFirst(max(0, question.firstStep)).prefix(TrialLimits.stepsPerAnswerMax))
     answer.unanswered = attended.unanswered
+    answer.outlasting = attended.outlasting
     if question.wantsPast { answer.past = attended.past }
     return answer
   }

@@ -26,12 +26,13 @@ struct TrialEvidence: Sendable {
   init(scope: TrialScope, past: [TrialAnswer.Count]) {
     self.scope = scope
     self.past = Self.spread(Self.sum(past))
-    latest = Self.spread(Self.sum(past.map { TrialAnswer.Count(pair: $0.pair, tally: $0.latest ?? Tally()) }))
+    latest = Self.spread(Self.sum(past) { $0.latest ?? Tally() })
     silence = TrialSilence(scope: scope, past: past)
   }
 
-  static func sum(_ counts: some Sequence<TrialAnswer.Count>) -> Tallies {
-    counts.reduce(into: [:]) { $0[$1.pair, default: Tally()].add($1.tally) }
+  static func sum(_ counts: some Sequence<TrialAnswer.Count>, of tally: (TrialAnswer.Count) -> Tally = { $0.tally }) -> Tallies
+  {
+    counts.reduce(into: [:]) { $0[$1.pair, default: Tally()].add(tally($1)) }
   }
 
   /// Requests that reach no destination always fail, on every node. So they are judged as a share of all that their caller sends.
@@ -49,7 +50,7 @@ struct TrialEvidence: Sendable {
     silence.observe(trialNodes: trialNodes, others: others)
     let others = Self.spread(others)
     for (pair, tally) in Self.spread(trialNodes) {
-      guard cases[pair] != nil || cases.count < 4 * TrialLimits.pairsMax else { continue }
+      guard cases.hasRoom(for: pair) else { continue }
       var known = cases[pair] ?? Case()
       let excused = excusedShare(of: pair)
       // Beside far fewer requests, not even a pair that fails wholly looks worse.
@@ -69,7 +70,7 @@ struct TrialEvidence: Sendable {
     guard let before = latest[pair].flatMap({ $0.requests > 0 ? $0 : nil }) ?? past[pair], before.failures > 0,
       before.failures >= TrialLimits.excusingFailuresMin || !scope.contains(pair)
     else { return 0 }
-    return min(1, Double(before.failures) / Double(max(1, before.requests)))
+    return before.share
   }
 
   private static func raise(_ baseline: Tally, to share: Double) -> Tally {
@@ -88,7 +89,7 @@ struct TrialEvidence: Sendable {
   /// The past as one step of a baseline nine times as large. A pair without a past has to keep the limit alone.
   private static func step(of past: Tally, beside tally: Tally, owed: inout Double) -> Tally {
     let requests = 9 * min(max(tally.requests, tally.failures), 1 << 40)
-    owed += Double(requests) * min(1, Double(past.failures) / Double(max(1, past.requests)))
+    owed += Double(requests) * past.share
     let failures = owed.rounded(.down)
     owed -= failures
     return Tally(requests: requests, failures: UInt64(failures))

@@ -24,6 +24,9 @@ public struct TrialJudge: Sendable {
   public let trial: Trial
   private var evidence: TrialEvidence?
   private var comparison: TrialComparison?
+  private var chain: TrialChain?
+  /// Of the nodes that have told theirs before the first step was judged. Earlier versions do so only as trial nodes.
+  private var pasts: [NodeName: [TrialAnswer.Count]] = [:]
   private var judgedSteps: Int = 0
   private var heard: [NodeName: Instant]
   /// Stands until the log has it, whatever comes later.
@@ -36,8 +39,8 @@ public struct TrialJudge: Sendable {
   }
 
   public var questions: [NodeName: TrialQuestion] {
-    trial.lives.merging(trial.baseline) { life, _ in life }.mapValues { _ in
-      TrialQuestion(trial: trial.number, from: judgedSteps, wantsPast: evidence == nil)
+    (trial.nodes + trial.baseline.keys).reduce(into: [:]) { questions, node in
+      questions[node] = TrialQuestion(trial: trial.number, from: judgedSteps, wantsPast: judgedSteps == 0 && pasts[node] == nil)
     }
   }
 
@@ -63,9 +66,12 @@ public struct TrialJudge: Sendable {
     let others = evidence.baseline.requests > 0 ? ", \(evidence.baseline.failedText) on the other nodes" : ""
     let counts =
       "\(evidence.candidate.failedText) requests failed or were refused on \(names)\(others)"
-      + (comparison?.latency(on: names) ?? "")
+      + (comparison?.latency(on: names, withDifferences: judgedSteps == trial.steps) ?? "")
     guard judgedSteps == trial.steps else {
       return ruling(.wait, evidence.worst(on: names).map { "inconclusive: \($0.sentence)" } ?? counts)
+    }
+    if let loss = forecast ?? comparison?.cutCalls(on: names) {
+      return ruling(.drop, "\(loss); if that is intended, apply the change without --trial; \(counts)")
     }
     guard evidence.candidate.requests >= TrialLimits.requestsMin else {
       return ruling(
@@ -74,11 +80,31 @@ public struct TrialJudge: Sendable {
     }
     if let doubted = evidence.doubtedAtTheEnd(on: names) { return ruling(.drop, "inconclusive: \(doubted); try it longer") }
     let untried = comparison?.untried(hasMoved: evidence.silence.hasMoved) ?? []
-    guard let named = TrialPair.list(untried, besides: trial.furtherUncovered) else { return ruling(.promote, counts) }
-    if trial.allowsUntried { return ruling(.promote, "\(counts); not tried: \(named)") }
-    return ruling(
-      .drop, "not tried: \(named) had no request on \(names); try it longer or on more nodes, or add --allow-untried; \(counts)"
-    )
+    let silent = TrialPair.list(untried, besides: trial.furtherUncovered)
+    let open = TrialPair.list(trial.nodes.flatMap { answers[$0]?.outlasting ?? [] }, besides: 0).map {
+      "the new timeout on the streams or connections of \($0) that were open before the trial"
+    }
+    let gap =
+      silent.map { "\($0) had no request on \(names); try it longer or on more nodes" }
+      ?? open.map { "\($0); reopen them during a trial" }
+    if let gap, !trial.allowsUntried { return ruling(.drop, "not tried: \(gap), or add --allow-untried; \(counts)") }
+    let gaps = [silent, open].compactMap(\.self).map { "; not tried: \($0)" }
+    return ruling(.promote, "\(counts)\(gaps.joined()); bodies were not compared")
+  }
+
+  /// The ruling in place of a promotion if `top` has an error that came with the change. Its nodes cannot wait for that to end.
+  ///
+  /// - Parameter began: of the trial, in milliseconds since 1970.
+  public func objection(among errors: [StandingError], since began: UInt64) -> TrialRuling? {
+    let services = chain?.changedServices ?? []
+    return errors.first { $0.follows(began, at: services) }.map {
+      ruling(.drop, "top has an error that began during the trial: \($0.text)")
+    }
+  }
+
+  private var forecast: String? {
+    guard trial.forecastRefusals > 0 else { return nil }
+    return "it would refuse \(trial.forecastRefusals) of the recorded calls, which apply --dry-run lists"
   }
 
   private var names: String { trial.nodes.map(\.string).joined(separator: ", ") }
@@ -107,7 +133,7 @@ public struct TrialJudge: Sendable {
     let before = series.compactMap(\.first).reduce(0, +)
     let during = series.flatMap { $0.dropFirst() }.reduce(0, +)
     let steps = (1...judgedSteps).count { step in series.contains { $0.count > step && $0[step] > 0 } }
-    guard steps >= TrialLimits.comparedStepsMin - 1, during > 3 * before * Double(judgedSteps),
+    guard steps >= TrialLimits.stepsMin - 1, during > 3 * before * Double(judgedSteps),
       during >= max(10, Regression.tolerance * Double(evidence?.candidate.requests ?? 0))
     else { return nil }
     return
@@ -116,10 +142,11 @@ public struct TrialJudge: Sendable {
 
   /// Judges the steps that all have closed. Returns what keeps it from that.
   private mutating func take(_ answers: [NodeName: TrialAnswer], gone: Set<NodeName>) -> String? {
+    if judgedSteps == 0 { pasts.merge(answers.compactMapValues(\.past)) { known, _ in known } }
     if let node = trial.nodes.first(where: { answers[$0]?.ageMilliseconds == nil }) { return "waiting for \(node)" }
     let own = trial.nodes.compactMap { answers[$0] }
     if evidence == nil {
-      let past = own.flatMap { $0.past ?? [] }
+      let past = trial.nodes.flatMap { pasts[$0] ?? [] }
       evidence = TrialEvidence(scope: trial.scope, past: past)
       comparison = TrialComparison(of: trial, past: past)
     }
@@ -131,25 +158,30 @@ public struct TrialJudge: Sendable {
         "waiting for \(silent.keys.sorted().map(\.string).joined(separator: ", ")), with a fifth or more of the other requests"
     }
     let age = own.compactMap(\.ageMilliseconds).min() ?? 0
-    let others = living.keys.compactMap { answers[$0] }.filter { answer in
-      answer.ageMilliseconds.map { $0 >= age - min(age, Self.latenessMilliseconds) } ?? false
+    let punctual = living.keys.filter { node in
+      answers[node]?.ageMilliseconds.map { $0 >= age - min(age, Self.latenessMilliseconds) } ?? false
     }
+    let others = punctual.compactMap { answers[$0] }
+    let withPast = punctual.filter { pasts[$0] != nil }.compactMap { answers[$0] }
     let closed = (own + others).map(\.steps.count).min() ?? 0
     for step in 0..<min(closed, trial.steps - judgedSteps) where harm == nil {
       let tried = own.flatMap { $0.steps[step] }
       let compared = others.flatMap { $0.steps[step] }
       evidence?.observe(trialNodes: TrialEvidence.sum(tried), others: TrialEvidence.sum(compared))
       comparison?.observe(trialNodes: tried, others: compared)
+      if chain == nil { chain = TrialChain(scope: trial.scope, past: pasts.values.flatMap { $0 }) }
+      chain?.observe(tried + withPast.flatMap { $0.steps[step] })
       judgedSteps += 1
       if let worst = evidence?.worst(on: names), worst.doubt >= Judge.takeBackDoubt {
         harm = worst.sentence
         blamesRequests = true
       }
-      if harm == nil, judgedSteps >= TrialLimits.comparedStepsMin, let regression = comparison?.regression(on: names) {
-        harm = regression + (comparison?.latency(on: names) ?? "")
+      guard harm == nil, judgedSteps >= TrialLimits.stepsMin else { continue }
+      if let comparison, let regression = comparison.regression(on: names, isAtEnd: judgedSteps == trial.steps) {
+        harm = regression + comparison.latency(on: names)
+      } else {
+        harm = hanging(own) ?? evidence?.silence.sentence(on: names).map { "not analyzed: \($0)" } ?? chain?.regression
       }
-      if harm == nil, judgedSteps >= TrialLimits.comparedStepsMin { harm = hanging(own) }
-      if harm == nil, let silent = evidence?.silence.sentence(on: names) { harm = "not analyzed: \(silent)" }
     }
     return nil
   }

@@ -9,11 +9,10 @@ public enum TrialLimits {
   static let silence: Duration = .seconds(15)
   /// With fewer requests on the trial nodes, a change is not judged.
   static let requestsMin: UInt64 = 20
-  /// A pair with so many requests in a step before the trial is not silent for `silentSteps` by chance.
+  /// A pair with so many requests in a step before the trial is not silent for `stepsMin` by chance.
   static let busyRequestsMin: UInt64 = 10
-  static let silentSteps: Int = 4
-  /// As for failures, so that no burst drops a change.
-  static let comparedStepsMin: Int = 4
+  /// Every rule looks at so many steps, as the judge of failures does, so that no burst drops a change.
+  static let stepsMin: Int = 4
   /// Pairs without a trial node that a trial remembers, and that a sentence names.
   static let uncoveredMax: Int = 100
   static let namedPairsMax: Int = 5
@@ -29,6 +28,8 @@ public enum TrialLimits {
   static let patternsMax: Int = 200
   /// Pairs of caller and service that a node tells apart; later ones count as one. A busy node has a few hundred.
   static let pairsMax: Int = 2_048
+  /// Pairs of all nodes that the judge keeps sums for.
+  static let judgedPairsMax: Int = 4 * pairsMax
   /// Steps in one answer, which then stays below the 4 MiB of a remote call.
   static let stepsPerAnswerMax: Int = 3
   /// Ended trials that the log remembers.

@@ -59,19 +59,6 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
   }
 }
 
-extension RequestOutcome {
-  /// Whether a trial counts the call as failed: as `top` does, or with an answer that policies, routes and rate limits give.
-  ///
-  /// The status decides, whoever chose it: a new route may lead a trial node's calls to a policy of another node, and an
-  /// application's own 403 are as frequent in the baseline.
-  public var failsTrial: Bool { call == .refused || call.failure != nil }
-
-  /// A caller that has left has had no response.
-  public var answerInTrial: AnswerClass {
-    AnswerClass(status: responseCode, grpcStatus: grpcStatus, isFailed: failsTrial || call == .abandoned)
-  }
-}
-
 /// The calls that a change concerns. It chooses the trial nodes and says which requests count as evidence; all pairs are judged.
 public struct TrialScope: Hashable, Sendable {
   /// An empty text matches any.

@@ -28,8 +28,12 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
     /// Only in `past`: the last 10 to 20 s, and the requests of the busier step among them.
     var latest: Tally?
     var pace: UInt32?
+    /// Among `latest`. Nil from nodes of earlier versions.
+    var latestSuccesses: UInt64?
     /// Nil from nodes before 0.3.0.
     var answers: AnswerCounts?
+    /// Responses and connections that a timeout of the configuration has cut; nil for none.
+    var cuts: UInt32?
   }
 
   /// The incarnation of the node's process.
@@ -48,6 +52,8 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
   var steps: [[Count]] = []
   /// Before the trial and at the end of each step, the requests that had been without a response for 10 to 20 s.
   var unanswered: [UInt32]?
+  /// After the last step, the pairs with a stream or connection from before the trial that a new timeout concerns.
+  var outlasting: [TrialPair]?
   /// The last ten minutes before the trial.
   var past: [Count]?
 

@@ -17,7 +17,7 @@ struct TrialSilence: Sendable {
   }
 
   mutating func observe(trialNodes: TrialEvidence.Tallies, others: TrialEvidence.Tallies) {
-    steps = Array(steps.suffix(TrialLimits.silentSteps - 1)) + [trialNodes]
+    steps = Array(steps.suffix(TrialLimits.stepsMin - 1)) + [trialNodes]
     for pair in watched {
       let isHeard = (others[pair]?.requests ?? 0) > 0
       if isHeard || goesOn[pair] != nil { goesOn[pair] = isHeard }
@@ -26,10 +26,10 @@ struct TrialSilence: Sendable {
 
   /// A pair that has fallen silent, unless it has ended on the other nodes, too, or its calls have become another pair.
   func sentence(on nodes: String) -> String? {
-    guard steps.count == TrialLimits.silentSteps,
+    guard steps.count == TrialLimits.stepsMin,
       let pair = watched.first(where: { pace(of: $0) == 0 && goesOn[$0] != false && !hasMoved($0) })
     else { return nil }
-    let seconds = TrialLimits.silentSteps * TrialLimits.stepSeconds
+    let seconds = TrialLimits.stepsMin * TrialLimits.stepSeconds
     let elsewhere = goesOn[pair] == true ? ", while it goes on at the other nodes" : ""
     return "\(pair.text) was busy on \(nodes) before the trial and has had no request there for \(seconds) s\(elsewhere)"
   }

@@ -4,6 +4,7 @@ import MeshCompiler
 import MeshObjects
 import SnapshotModel
 import Synchronization
+import Telemetry
 
 /// This node's part in releases: what its compiler splits, what its workers have counted, and where it has stopped by itself.
 public final class LocalReleases: SnapshotInput {
@@ -15,13 +16,42 @@ public final class LocalReleases: SnapshotInput {
     let counts: ReleaseCounts = .init()
     var ledger: ReleaseCounters = .init()
     var closed: UInt64 = 0
+    /// By the keys of the workloads.
+    var sides: [String: ReleaseSide] = [:]
+    /// Of the step that is open.
+    var peers: ReleasePeers = .init()
+
+    mutating func count(_ calls: CountedCalls) {
+      let source = calls.source
+      if source.called.name == record.service.name {
+        count(calls, .inbound, source.caller.id, at: "\(source.called.namespace)/\(source.replica)@\(source.toNode)")
+      }
+      // A retry must not hide a version's failure, but one that mends the version's own call leaves no harm.
+      guard let caller = calls.labels?.source, caller.namespace == record.service.namespace,
+        calls.result.kind != .retriedAttempt
+      else { return }
+      let called = source.called == .nowhere ? "no destination" : source.called.id
+      count(calls, .outbound, called, at: "\(caller.namespace)/\(caller.workload)@\(source.fromNode)")
+    }
+
+    private mutating func count(_ calls: CountedCalls, _ direction: ReleasePeers.Direction, _ peer: String, at workload: String)
+    {
+      let answers = AnswerCounts(comparing: calls.result, count: calls.count, durations: calls.durations)
+      switch sides[workload] {
+      case .canary?: peers.add(direction, peer, candidate: answers)
+      case .primary?: peers.add(direction, peer, baseline: answers)
+      case nil: break
+      }
+    }
 
     mutating func close(step: UInt64) {
       guard step != closed, let plan else { return }
       closed = step
+      let counted = exchange(&peers, with: ReleasePeers())
       ledger.close(
         ReleaseStep(
-          number: step, canary: ReleaseStep.Side(counts.take(.canary)), primary: ReleaseStep.Side(counts.take(.primary))),
+          number: step, canary: ReleaseStep.Side(counts.take(.canary)), primary: ReleaseStep.Side(counts.take(.primary)),
+          peers: counted),
         failureLimit: plan.failureLimit)
     }
   }
@@ -65,6 +95,24 @@ public final class LocalReleases: SnapshotInput {
         weight: release.weight, canaryName: release.names.candidate, slowAfter: plan.slowAfter, counts: next.counts)
     }
     return next
+  }
+
+  /// Learns which workloads belong to the sides of a release.
+  package func assign(_ workloads: [WorkloadRecord], to record: ReleaseRecord) {
+    let release = record.sides
+    let sides: [String: ReleaseSide] = workloads.reduce(into: [:]) {
+      $0[$1.key] = release.side(of: $1, behind: record.service.name)
+    }
+    followed.withLock { $0[record.service]?.sides = sides }
+  }
+
+  /// Takes the calls that this node's workloads have made to a version, or as one.
+  package func count(_ calls: [CountedCalls]) {
+    followed.withLock { followed in
+      for index in followed.indices where followed.values[index].split != nil {
+        for one in calls where one.receiver == nil { followed.values[index].count(one) }
+      }
+    }
   }
 
   /// Takes the workers' counts as those of a step that has just ended.

@@ -93,6 +93,11 @@ public actor LocalWorkloads {
     entries.filter { $0.value.health == .starting || $0.value.health == .unhealthy }.compactMapValues(\.failedCheck)
   }
 
+  /// The workloads that have become unhealthy twice within two minutes.
+  public var flapping: [WorkloadKey] {
+    entries.filter { $0.value.lapses.count { $0.duration(to: .now) < .seconds(120) } > 1 }.map(\.key)
+  }
+
   /// Why workloads are no endpoints of their further services.
   public var failedServiceChecks: [WorkloadKey: [ServiceCheck: String]] { entries.mapValues(\.serviceErrors) }
 
@@ -394,6 +399,7 @@ public actor LocalWorkloads {
   private func became(_ health: WorkloadHealth, _ key: WorkloadKey, _ token: UInt64, _ event: WorkloadEvent) async {
     guard let entry = entries[key], entry.token == token, entry.health != .leaving else { return }
     entries[key]?.health = health
+    if entry.health == .healthy, health == .unhealthy { entries[key]?.lapses = entry.lapses.suffix(1) + [.now] }
     try? await publish(key)
     // The event waits for this node's routes, since "healthy" promises that a call through this node arrives.
     await propagation.waitForThisNode(key, within: timing.propagation)

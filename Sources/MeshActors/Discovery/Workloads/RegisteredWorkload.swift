@@ -12,6 +12,8 @@ struct RegisteredWorkload {
   var sink: LocalWorkloads.EventSink
   var watch: Task<Void, Never>?
   var failedCheck: FailedCheck?
+  /// The last two moments at which it has become unhealthy.
+  var lapses: [ContinuousClock.Instant] = []
   /// The checks among `registration.serviceChecks` that pass.
   var passing: Set<ServiceCheck> = []
   var serviceErrors: [ServiceCheck: String] = [:]

@@ -21,7 +21,11 @@ public struct MeshTraffic: Sendable {
   public var problems: [NodeName: [Problem]] = [:]
   /// The services whose last workload on each node has stopped lately.
   public var stoppedServices: [NodeName: [String]] = [:]
-  public var unanswering: Set<String> = []
+  /// The workloads that have failed their health checks repeatedly, as `namespace/name@node`.
+  public var flapping: Set<String> = []
+  var suspects: Suspects = .init()
+  /// Of the services that some node suspects.
+  public var breakdown: CallBreakdown = .init()
   /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
   public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
@@ -34,7 +38,8 @@ public struct MeshTraffic: Sendable {
     for endpoint in report.ejected ?? [] { ejected[endpoint, default: []].append(node.string) }
     missingDestinations.formUnion(report.missing ?? [])
     refusals += report.refusals ?? []
-    unanswering.formUnion(report.unanswering ?? [])
+    flapping.formUnion((report.flapping ?? []).map { "\($0)@\(node)" })
+    suspects.add(report.suspects ?? Suspects())
     if case let all = report.allProblems, !all.isEmpty { problems[node] = all }
     if let stopped = report.stoppedServices, !stopped.isEmpty { stoppedServices[node] = stopped }
   }
@@ -74,12 +79,15 @@ public actor TrafficCollection {
   /// The versions of the events in `last`, so that unchanged events are not merged again.
   private var eventsVersions: [UInt64?] = []
   private var last: (traffic: MeshTraffic, at: Instant)?
+  /// The latest answer of each node, which stands in for a missing one as its report does.
+  private var breakdowns: [NodeName: (at: Instant, part: CallBreakdown)] = [:]
   private var collecting: Task<MeshTraffic, Never>?
   private var histories: [String: (at: Instant, task: Task<[[CallNumbers]], Never>)] = [:]
 
   /// How long a collection is reused. A dashboard page asks every two seconds.
   private static let pause: Duration = .seconds(1)
-  private static let timeout: Duration = .milliseconds(900)
+  /// A fault often makes hosts and links slow, and that is when their numbers are wanted.
+  private static let timeout: Duration = .seconds(2)
   /// How long a relay has to answer. It may have to open links first, which this node must open itself if it gives up.
   private static let relayTimeout: Duration = .seconds(4)
   /// How long a node's last report stands in for a missing answer, so that a slow node is not called silent.
@@ -134,6 +142,7 @@ public actor TrafficCollection {
       versions.append(known.eventsVersion)
     }
     traffic.refusals = RecentRefusal.merged(traffic.refusals)
+    traffic.breakdown = await breakdown(of: traffic.suspects, from: liveNodes.filter { errors[$0] == nil })
     traffic.events =
       exchange(&eventsVersions, with: versions) == versions ? last?.traffic.events ?? [] : ClusterEvent.merged(records)
     last = (traffic, EventLoop.monotonicNow())
@@ -203,6 +212,32 @@ public actor TrafficCollection {
   // MARK: Other questions
 
   private var liveNodes: [NodeName] { cluster.view.members.filter(\.state.isLive).map(\.name) }
+
+  private func breakdown(of suspects: Suspects, from asked: [NodeName]) async -> CallBreakdown {
+    let services = suspects.services
+    let parts = services.isEmpty ? [:] : await breakdownParts(of: services, from: asked)
+    let now = EventLoop.monotonicNow()
+    breakdowns = breakdowns.filter { now - $0.value.at <= Self.silence * 2 }
+    for (node, part) in parts { breakdowns[node] = (now, part) }
+    return Self.sum(breakdowns.mapValues(\.part))
+  }
+
+  /// The calls to some services with all that is known of them, and the sums of the other calls by their nodes.
+  public func breakdown(of services: [String]) async -> CallBreakdown {
+    Self.sum(await breakdownParts(of: services, from: liveNodes))
+  }
+
+  private func breakdownParts(of services: [String], from asked: [NodeName]) async -> [NodeName: CallBreakdown] {
+    var question = TrafficQuestion()
+    question.breakdown = BreakdownQuestion(services: services, nodeCount: asked.count)
+    return await ask(asked.reduce(into: [:]) { $0[$1] = question }).compactMapValues {
+      $0.breakdown.flatMap { try? CallBreakdown(decoding: $0) }
+    }
+  }
+
+  private static func sum(_ parts: [NodeName: CallBreakdown]) -> CallBreakdown {
+    parts.sorted { $0.key < $1.key }.reduce(into: CallBreakdown()) { $0.add($1.value, of: $1.key.string) }
+  }
 
   /// The last 15 minutes of a service in steps of 10 s: calls to it, and its own; with an empty id those of gateways, and all.
   public func history(of id: String) async -> [[CallNumbers]] {

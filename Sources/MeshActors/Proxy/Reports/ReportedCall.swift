@@ -10,18 +10,19 @@ public struct ReportedCall: Sendable {
     case received(String)
   }
 
-  let side: Side
-  let status: UInt16
-  let flags: ResponseFlags
-  let numbers: CallNumbers
+  let counted: CountedCalls
 
   public init(_ side: Side, status: UInt16, flags: ResponseFlags, duration: Duration) {
-    self.side = side
-    self.status = status
-    self.flags = flags
     let bucket = RequestMetrics.durationScale.shownBounds.count { $0 < duration.inSeconds * 1000 }
-    numbers = CallNumbers(
-      DurationCounts([UInt64](repeating: 0, count: bucket) + [1]), ending: CallOutcome(status: status, flags: flags),
-      microseconds: UInt64(clamping: duration.nanosecondsClamped / 1000))
+    let durations = DurationCounts([UInt64](repeating: 0, count: bucket) + [1])
+    let result = CallResult(.request, status: status, flags: flags)
+    let microseconds = UInt64(clamping: duration.nanosecondsClamped / 1000)
+    var counted =
+      switch side {
+      case .sent(let call): CountedCalls(call, receiver: nil, result, durations, microseconds: microseconds)
+      case .received(let workload): CountedCalls(nil, receiver: workload, result, durations, microseconds: microseconds)
+      }
+    counted.age = microseconds / 1000
+    self.counted = counted
   }
 }

@@ -5,34 +5,35 @@ import Telemetry
 
 /// The parties of a call, from the labels of its metrics.
 struct TrafficNames {
-  enum Flow {
-    case sent(ServiceCall)
-    /// This node's workload `namespace/name` has received the call. `anonymous` is set if no caller's node reports it.
-    case received(String, anonymous: ServiceCall?)
-    case unknown
+  struct Flow {
+    var call: ServiceCall
+    /// The workload of this node that has received the call, as `namespace/name`.
+    var receiver: String?
+    /// No caller's node reports it.
+    var isAnonymous: Bool = false
   }
 
   let snapshot: MeshSnapshot?
 
-  func flow(_ labels: FlowLabels) -> Flow {
+  func flow(_ labels: FlowLabels) -> Flow? {
     let target = labels.destination
     if labels.reporter == .destination {
-      if target.workload.isEmpty { return .unknown }
+      if target.workload.isEmpty { return nil }
       let isAnonymous = labels.source.principal.isEmpty && labels.source.workload.isEmpty
       let service = labels.service.host.isEmpty ? party(target) : called(labels.service)
+      let receiver = "\(target.namespace)/\(target.workload)"
       if let site = otherSite(of: labels.source) {
         let account: String = labels.source.principal.split(separator: "/").last.map(String.init) ?? ""
         let caller = CallParty(.outside, namespace: labels.source.namespace, name: account).at(site: site)
-        return .received(
-          "\(target.namespace)/\(target.workload)", anonymous: ServiceCall(caller, to: service, version: target.version))
+        return Flow(call: ServiceCall(caller, to: service, version: target.version), receiver: receiver, isAnonymous: true)
       }
       let call = ServiceCall(.unknown, to: service, version: target.version, protection: .none)
-      return .received("\(target.namespace)/\(target.workload)", anonymous: isAnonymous ? call : nil)
+      return Flow(call: call, receiver: receiver, isAnonymous: isAnonymous)
     }
     let protection: ServiceCall.Protection =
       target.workload.isEmpty ? .unknown : target.principal.isEmpty ? .none : .mutualTLS
-    return .sent(
-      ServiceCall(
+    return Flow(
+      call: ServiceCall(
         party(labels.source),
         to: called(labels.service).at(site: target.workload.isEmpty ? site(serving: labels.service) : otherSite(of: target)),
         version: target.version,

@@ -12,19 +12,21 @@ import Trials
 public actor TrafficRecorder {
   private let proxy: ProxyRuntime
   private let capture: HostCapture
+  private let countForReleases: @Sendable ([CountedCalls]) -> Void
   private let clock: WallClock
   /// When this process began to record. It sets the versions of its names and events apart from those of earlier processes.
   private let began: UInt64
   private var calls: CallSeries<ServiceCall>
   private var received: CallSeries<String>
-  /// The reader of each worker's counts, and that worker's flows, indexed by their numbers.
-  private var workers: [(reader: MetricsReader, flows: [TrafficNames.Flow])] = []
+  private var details: CallDetails
+  /// The parties of each worker's flows.
+  private var flows: [[FlowID: TrafficNames.Flow]] = []
   private var refusals = RefusalHistory()
   package nonisolated let trialCounts: TrialCounts = .init()
   private var trialAnswers: (@Sendable (TrialQuestion) async -> TrialAnswer)?
   private var record = ClusterRecord()
   /// The calls that the node's present process has yet to be told of; nil until this process is replaced.
-  private var untold: [CountedCalls]?
+  private var untold: [ReplacedCalls]?
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
   /// The missing destinations, cached for one revision and one state of the registry.
@@ -32,15 +34,22 @@ public actor TrafficRecorder {
   private var stopped: StoppedServices = .init()
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
   private var problems: @Sendable () async -> [Problem] = { [] }
+  private var flapping: @Sendable () async -> [String] = { [] }
+  /// The requests that this process has had at its gateways.
+  public private(set) var gatewayRequests: UInt64 = 0
 
-  public init(proxy: ProxyRuntime, capture: HostCapture, clock: WallClock) {
+  public init(
+    proxy: ProxyRuntime, capture: HostCapture, clock: WallClock, countForReleases: @escaping @Sendable ([CountedCalls]) -> Void
+  ) {
     self.proxy = proxy
     self.capture = capture
+    self.countForReleases = countForReleases
     self.clock = clock
     began = clock.milliseconds()
     let step = CallSeriesSteps.step(at: began).number
     calls = CallSeries(step: step)
     received = CallSeries(step: step)
+    details = CallDetails(step: step)
   }
 
   /// Reads the workers' counts at the end of each step.
@@ -58,33 +67,18 @@ public actor TrafficRecorder {
   public func note(_ events: [ClusterEvent]) { record.add(events) }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
   public func use(problems: @escaping @Sendable () async -> [Problem]) { self.problems = problems }
+  public func use(flapping: @escaping @Sendable () async -> [String]) { self.flapping = flapping }
   public func use(trialAnswers: @escaping @Sendable (TrialQuestion) async -> TrialAnswer) { self.trialAnswers = trialAnswers }
 
   /// Counts calls that did not pass this node's workers.
-  public func count(_ reported: [ReportedCall]) {
-    for call in reported {
-      trialCounts.count(call)
-      switch call.side {
-      case .sent(let sent):
-        let fault = call.numbers.failures > 0 ? CallFault(flags: call.flags, status: call.status) : nil
-        calls.add(call.numbers, to: sent, fault: fault)
-      case .received(let workload): received.add(call.numbers, to: workload)
-      }
-    }
-  }
+  public func count(_ reported: [ReportedCall]) { add(reported.map(\.counted)) }
 
-  public func count(replaced counted: [CountedCalls]) {
-    for one in counted {
-      guard let numbers = one.numbers else { continue }
-      if let sent = one.sent { calls.add(numbers, to: sent, fault: numbers.failures > 0 ? one.fault : nil) }
-      if let workload = one.receiver { received.add(numbers, to: workload) }
-    }
-  }
+  public func count(replaced: [ReplacedCalls]) { add(replaced.flatMap(\.calls)) }
 
   // MARK: Reading
 
   /// Runs in a replaced process, and returns what the workers have counted since the last call.
-  public func takeCalls() async -> [CountedCalls] {
+  public func takeCalls() async -> [ReplacedCalls] {
     untold = untold ?? []
     readAt = nil
     await read()
@@ -92,6 +86,15 @@ public actor TrafficRecorder {
   }
 
   package func newlyUnansweredRequests() async -> Int { await proxy.newlyUnansweredRequests() }
+
+  /// At the end of a trial, the pairs with a call from before it, which has escaped the trial's new timeout.
+  package func pairs(outlasting trial: Trial) async -> [TrialPair] {
+    let names = TrafficNames(snapshot: proxy.snapshot)
+    return await proxy.lastingCalls(olderThan: .seconds(trial.seconds))
+      .filter { $0.isOpaque ? trial.limitsConnections : trial.limitsResponses }
+      .map { TrialCounts.pair(names.flow($0.labels)?.call.caller.kind == .gateway ? .gateway : .sent, $0.labels) }
+      .filter(trial.scope.contains)
+  }
 
   /// Takes all that the workers have counted until now.
   package func catchUp() async {
@@ -112,27 +115,18 @@ public actor TrafficRecorder {
     reading = nil
   }
   private static let pause: Duration = .milliseconds(500)
-  /// The most unanswering services in a report. Nobody reads more in `top`.
-  private static let unansweringMax: Int = 16
 
   private func readWorkers() async {
-    let readings = await proxy.metricsReadings()
+    let workers = await proxy.takeCalls()
     // A reading at the end of a step belongs to that step.
     let (step, elapsed) = CallSeriesSteps.step(at: clock.milliseconds())
     let isLate = elapsed > Self.lateness
     if isLate { advance(to: step) }
     let names = TrafficNames(snapshot: proxy.snapshot)
     if let snapshot = names.snapshot { stopped.follow(snapshot, at: clock.milliseconds()) }
-    for (worker, reading) in readings.enumerated() {
-      if worker == workers.count { workers.append((MetricsReader(), [])) }
-      let changes = workers[worker].reader.changes(in: reading)
-      let known = workers[worker].flows.count
-      if changes.contains(where: { $0.flow >= known }) {
-        workers[worker].flows += reading.flowLabels.dropFirst(known).map(names.flow)
-      }
-      for change in changes { add(change, workers[worker].flows[change.flow]) }
-      trialCounts.count(changes, of: reading, workers[worker].flows)
-    }
+    details.forgetWaiting()
+    // The beginning of a pair is that of its earliest call.
+    add(workers.enumerated().flatMap { counted(in: $1, of: $0, names) }.sorted { $0.age > $1.age })
     if !isLate { advance(to: step) }
   }
   /// A reading within this many seconds after the end of a step still counts for that step.
@@ -145,25 +139,52 @@ public actor TrafficRecorder {
     trialCounts.with { $0.count(counts, at: $1) }
   }
 
-  private func add(_ change: MetricsReader.Change, _ flow: TrafficNames.Flow) {
-    switch flow {
-    case .sent(let call):
-      let fault = CallFault(
-        flags: change.outcome.flags, status: change.outcome.responseCode,
-        grpcStatus: change.outcome.grpcStatus.flatMap { $0 < 16 ? $0 : nil })
-      calls.add(change.numbers, to: call, fault: change.numbers.failures > 0 ? fault : nil)
-      untold?.append(CountedCalls(change.numbers, sent: call, fault: fault))
-    case .received(let workload, let anonymous):
-      received.add(change.numbers, to: workload)
-      untold?.append(CountedCalls(change.numbers, receiver: workload))
-      if let anonymous { add(change, .sent(anonymous)) }
-    case .unknown: break
+  private func counted(in calls: WorkerCalls, of worker: Int, _ names: TrafficNames) -> [CountedCalls] {
+    if worker == flows.count { flows.append([:]) }
+    let now = EventLoop.monotonicNow().nanoseconds
+    return calls.ledger.entries.compactMap { entry in
+      let labels = calls.reading.labels(of: entry.flow)
+      guard let flow = flows[worker][entry.flow] ?? names.flow(labels) else { return nil }
+      flows[worker][entry.flow] = flow
+      return CountedCalls(
+        source: CallSource(flow.call, entry.way, isReceived: flow.receiver != nil), protection: flow.call.protection,
+        isTLS: entry.way.isTLS, receiver: flow.receiver, isAnonymous: flow.isAnonymous, labels: labels, result: entry.result,
+        durations: DurationCounts(buckets: entry.buckets), microseconds: entry.nanoseconds / 1000,
+        age: (now - min(now, entry.earliestStart)) / 1_000_000)
     }
+  }
+
+  private func add(_ counted: [CountedCalls]) {
+    let now = clock.milliseconds()
+    for one in counted {
+      var source = one.source
+      source.isReceived = source.isReceived && !one.isAnonymous
+      // Only a call between two nodes can look different at its two ends.
+      if source.isReceived, source.fromNode == source.toNode { continue }
+      details.add(source, one.result, one.durations, start: now - min(now, one.age))
+    }
+    for one in counted {
+      let result = one.result
+      guard let numbers = one.numbers(isLeavingUsual: result.outcome == .abandoned && !details.isDoubtful(one.source.pair))
+      else {
+        continue
+      }
+      if let workload = one.receiver { received.add(numbers, to: workload) }
+      guard one.receiver == nil || one.isAnonymous else { continue }
+      let fault = CallFault(
+        flags: result.flags, status: result.status, grpcStatus: result.grpcStatus.flatMap { $0 < 16 ? $0 : nil })
+      calls.add(numbers, to: one.call, fault: numbers.failures > 0 ? fault : nil)
+      if one.source.caller.kind == .gateway { gatewayRequests &+= numbers.requests }
+    }
+    untold? += counted.compactMap(ReplacedCalls.init)
+    trialCounts.count(counted)
+    countForReleases(counted)
   }
 
   private func advance(to step: UInt64) {
     calls.advance(to: step)
     received.advance(to: step)
+    details.advance(to: calls.step)
   }
 
   // MARK: Telling
@@ -176,10 +197,11 @@ public actor TrafficRecorder {
   func report(_ question: TrafficQuestion) async -> TrafficReport {
     var report = TrafficReport()
     let wantsReceived = !question.workloads.isEmpty
-    if question.recent || question.history != nil || wantsReceived { await read() }
+    if question.recent || question.history != nil || question.breakdown != nil || wantsReceived { await read() }
     if question.recent {
       report.report(await problems())
-      report.unanswering = Array(await proxy.unansweringServices().prefix(Self.unansweringMax))
+      report.flapping = await flapping()
+      report.suspects = details.suspects
       addRecent(to: &report, question)
     }
     if question.recent || question.refusals == true {
@@ -187,6 +209,10 @@ public actor TrafficRecorder {
       report.refusals = refusals.recent(at: clock.milliseconds())
     }
     if wantsReceived { report.received = receivedRequests(of: Set(question.workloads)) }
+    if let asked = question.breakdown {
+      let elapsed = CallSeriesSteps.step(at: clock.milliseconds()).elapsed
+      report.breakdown = details.breakdown(of: asked.services, nodeCount: asked.nodeCount, elapsed: elapsed).encoded
+    }
     if let id = question.history { report.history = history(of: id) }
     if let id = question.rules { report.rules = proxy.snapshot?.rules(of: id) }
     if let asked = question.trial { report.trial = await trialAnswers?(asked) }

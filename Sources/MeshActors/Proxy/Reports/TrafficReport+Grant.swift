@@ -11,11 +11,14 @@ extension TrafficReport {
     var report = self
     report.names = names?.map { call in call.flatMap { isOwn($0.caller.namespace, $0.called.namespace) ? $0 : nil } }
     report.refusals = refusals?.filter { isOwn($0.call.caller.namespace, $0.call.service.namespace) }
+    report.breakdown =
+      breakdown.flatMap { try? CallBreakdown(decoding: $0) }?
+      .keeping { isOwn($0.caller.namespace, $0.called.namespace) }.encoded
     report.events = nil
     // A worker node may not use these codes, or it could fold the problems of other nodes under one of its own.
     report.codedProblems = codedProblems?.map { problem in
       var problem = problem
-      if [.notAMember, .noQuorum, .nodeRefused, .nodeLagging, .nodeUnreachable].contains(problem.code) {
+      if [.notAMember, .noQuorum, .nodeRefused, .nodeLagging, .nodeUnreachable, .networkFailing].contains(problem.code) {
         problem.code = .other
       }
       return problem

@@ -23,6 +23,7 @@ public struct TrafficQuestion: Sendable, Codable {
   /// Asks for the recent refusals, which also come with `recent`.
   public var refusals: Bool?
   public var trial: TrialQuestion?
+  var breakdown: BreakdownQuestion?
 
   public init() {}
 }
@@ -43,8 +44,11 @@ public struct TrafficReport: Sendable, Codable {
   public var codedProblems: [Problem]?
   /// The ids of the services whose last workload there has stopped lately.
   public var stoppedServices: [String]?
-  /// The ids of the services that leave its requests without a response.
-  public var unanswering: [String]?
+  public var suspects: Suspects?
+  /// `CallBreakdown`, packed.
+  public var breakdown: [UInt8]?
+  /// The workloads that have failed their health checks repeatedly, as `namespace/name`.
+  public var flapping: [String]?
   /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
   /// Two packed series: the calls to a service and from it, or for the whole mesh the gateways' calls and all calls.
@@ -59,6 +63,13 @@ public struct TrafficReport: Sendable, Codable {
   public var rules: [ServiceRule]?
 
   public init() {}
+}
+
+/// A query for all that a node has kept of the calls to some services.
+struct BreakdownQuestion: Sendable, Codable {
+  /// By id, the most wanted first.
+  var services: [String]
+  var nodeCount: Int
 }
 
 /// Requests that reached a workload in the last seconds.

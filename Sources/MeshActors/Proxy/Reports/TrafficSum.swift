@@ -89,14 +89,17 @@ struct NodeTraffic: Sendable {
 extension TrafficReport {
   /// The parts of this report that tell of trouble; nil if there are none.
   fileprivate var troubles: TrafficReport? {
-    let counts: [Int?] = [ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, unanswering?.count]
+    let counts: [Int?] = [
+      ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, suspects?.services.count, flapping?.count,
+    ]
     guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
     var kept = TrafficReport()
     kept.ejected = ejected
     kept.missing = missing
     kept.codedProblems = codedProblems
     kept.stoppedServices = stoppedServices
-    kept.unanswering = unanswering
+    kept.suspects = suspects
+    kept.flapping = flapping
     return kept
   }
 }

@@ -14,57 +14,32 @@ package final class TrialCounts: Sendable {
     ledger.withLock { body(&$0, EventLoop.monotonicNow()) }
   }
 
-  func count(_ changes: [MetricsReader.Change], of reading: MetricsReading, _ flows: [TrafficNames.Flow]) {
-    if changes.isEmpty { return }
-    let labels = reading.flowLabels
-    for change in changes { count(change, labels[change.flow], flows[change.flow]) }
+  func count(_ calls: [CountedCalls]) {
+    with { ledger, now in
+      for one in calls { ledger.count(one.count, one.result, taking: one.durations, of: Self.pair(of: one), at: now) }
+    }
   }
 
-  private func count(_ change: MetricsReader.Change, _ labels: FlowLabels, _ flow: TrafficNames.Flow) {
-    let pair: TrialPair
+  private static func pair(of calls: CountedCalls) -> TrialPair {
+    let source = calls.source
+    let side: TrialPair.Side = calls.receiver != nil ? .received : source.caller.kind == .gateway ? .gateway : .sent
+    if let labels = calls.labels { return pair(side, labels) }
+    guard let workload = calls.receiver else {
+      return TrialPair(
+        side, from: .init(namespace: source.caller.namespace, name: source.caller.name),
+        to: .init(namespace: source.called.namespace, name: source.called.name))
+    }
+    let namespace = workload.prefix { $0 != "/" }
+    return TrialPair(
+      side, from: .unknown, to: .init(namespace: String(namespace), name: String(workload.dropFirst(namespace.count + 1))))
+  }
+
+  static func pair(_ side: TrialPair.Side, _ labels: FlowLabels) -> TrialPair {
     let service = labels.service
     let called =
       service.isRegistered ? TrialPair.Party(namespace: service.namespace, name: service.name) : .init(name: service.host)
-    switch flow {
-    case .sent(let call):
-      pair = TrialPair(call.caller.kind == .gateway ? .gateway : .sent, from: Self.party(labels.source), to: called)
-    case .received:
-      pair = TrialPair(
-        .received, from: Self.party(labels.source), to: called.isInMesh ? called : Self.party(labels.destination))
-    case .unknown: return
-    }
-    let numbers = change.numbers
-    let outcome = change.outcome
-    // A connection's outcome is known when it ends, and `numbers` has that.
-    let failures = outcome.requestProtocol != .tcp && outcome.failsTrial ? numbers.requests : numbers.failures
-    let answers = AnswerCounts(
-      outcome.answerInTrial, count: numbers.requests - min(numbers.requests, failures), durations: numbers.durations)
-    with {
-      $0.count(
-        Tally(requests: numbers.requests, failures: failures), outcome.requestProtocol == .tcp ? nil : answers, of: pair, at: $1
-      )
-    }
-  }
-
-  func count(_ call: ReportedCall) {
-    let pair: TrialPair
-    switch call.side {
-    case .sent(let sent):
-      pair = TrialPair(
-        sent.caller.kind == .gateway ? .gateway : .sent, from: .init(namespace: sent.caller.namespace, name: sent.caller.name),
-        to: .init(namespace: sent.called.namespace, name: sent.called.name))
-    case .received(let workload):
-      let namespace = workload.prefix { $0 != "/" }
-      pair = TrialPair(
-        .received, from: .unknown,
-        to: .init(namespace: String(namespace), name: String(workload.dropFirst(namespace.count + 1))))
-    }
-    let outcome = RequestOutcome(requestProtocol: .http, responseCode: call.status, flags: call.flags)
-    with {
-      $0.count(
-        Tally(requests: 1, failures: outcome.failsTrial ? 1 : 0), AnswerCounts(outcome.answerInTrial, count: 1), of: pair,
-        at: $1)
-    }
+    return TrialPair(
+      side, from: party(labels.source), to: side != .received || called.isInMesh ? called : party(labels.destination))
   }
 
   /// Returns the workload as a party, under the name that the counts of refusals give it.

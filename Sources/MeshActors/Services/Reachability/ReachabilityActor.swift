@@ -10,6 +10,9 @@ public distributed actor ReachabilityActor: MeshActor {
   public static let name = "reachability"
   public static let targets = [
     MeshTarget("connectBack()", order: .concurrent) { (actor: ReachabilityActor) in try await actor.connectBack() },
+    MeshTarget("connectBack(to:)", order: .concurrent) { (actor: ReachabilityActor, port: UInt16) in
+      try await actor.connectBack(to: port)
+    },
     MeshTarget("doubt()", order: .concurrent) { (actor: ReachabilityActor) in try await actor.doubt() },
   ]
 
@@ -28,10 +31,13 @@ public distributed actor ReachabilityActor: MeshActor {
   }
 
   /// Whether the mesh port of the caller takes a connection, at the address that this node's proxy would use.
-  public distributed func connectBack() async throws -> Bool {
+  public distributed func connectBack() async throws -> Bool { try await connectBack(to: cluster.local.meshPort) }
+
+  /// The same for another port of the caller, such as that of its gateway.
+  public distributed func connectBack(to port: UInt16) async throws -> Bool {
     guard let member = RemoteCall.caller.flatMap(cluster.view.member), member.state.isLive,
       let host = try provenHost(of: member) ?? member.hosts.reached(from: cluster.local.hosts),
-      let address = SocketAddress(endpoint: host, port: cluster.local.meshPort)
+      let address = SocketAddress(endpoint: host, port: port)
     else { throw MeshError(.unavailable, "\(cluster.local.name) knows no address of the caller") }
     return await ConnectProbe.probe(address, within: Self.connectTimeout, on: cluster.links.loop) == .healthy
   }
@@ -58,6 +64,18 @@ public distributed actor ReachabilityActor: MeshActor {
     }
     return await askAll(addresses) { await ConnectProbe.probe($0, within: connectTimeout, on: cluster.links.loop) }
       .contains { $0.value == .healthy }
+  }
+
+  /// Whether a port of this node takes a connection from another member, or without one from this host. Nil if nobody has tried.
+  public static func isOpen(_ port: UInt16, _ cluster: ClusterRuntime, using system: SocketActorSystem) async -> Bool? {
+    let view = cluster.view
+    if let witness = view.aliveNodes.first(where: { $0 != cluster.local.name && view.keptLinks?.contains($0) ?? true }) {
+      return try? await RemoteCall.with(timeout: connectTimeout * 2) {
+        try await on(witness, using: system).connectBack(to: port)
+      }
+    }
+    guard let address = SocketAddress(endpoint: cluster.local.address.host, port: port) else { return nil }
+    return await ConnectProbe.probe(address, within: connectTimeout, on: cluster.links.loop) == .healthy
   }
 
   /// Asks a few members to connect to this node, and tells the cluster of those that could not. Returns the answers that came.

@@ -59,6 +59,7 @@ public enum CallRights {
     "RateLimitActor.lend(_:)": Rule(members, "borrow from a rate limit"),
     "RateLimitActor.giveBack(_:)": Rule(control, "recall a loan of a rate limit"),
     "RateLimitActor.note(_:)": Rule(control, "report on a rate limit as its owner"),
+    "ReachabilityActor.connectBack(to:)": Rule(members, "ask for a probe of its gateway's port"),
     "ReachabilityActor.connectBack()": Rule(members, "ask for a probe of its mesh port"),
     "ReachabilityActor.doubt()": Rule(members, "ask for a new survey of this node's mesh port"),
     "JoinSecretActor.share()": Rule(admittedControl, "get the join secret"),

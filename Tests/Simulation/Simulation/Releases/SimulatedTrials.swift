@@ -74,7 +74,8 @@ struct SimulatedTrials {
     }
     let trial = process.seat.trial(in: control, at: now)
     process.ledger.closeSteps(at: now)
-    process.ledger.count(Tally(requests: 10, failures: trial.map(Self.isHarmful) == true ? 10 : 0), of: Self.pair, at: now)
+    process.ledger.count(
+      10, CallResult(.request, status: trial.map(Self.isHarmful) == true ? 403 : 200), of: Self.pair, at: now)
     guard let trial else { return process.served = nil }
     let since = process.served.flatMap { $0.number == trial.number ? $0.since : nil } ?? now
     process.served = (trial.number, since)

@@ -1,6 +1,6 @@
 import Primitives
 
-/// The classes of responses that releases and trials compare between the new side and its baseline.
+/// The classes of responses that `top`, releases and trials compare.
 public enum AnswerClass: Sendable {
   case success
   /// 3xx, but for 304, which only says that the client has the page already.
@@ -16,8 +16,15 @@ public enum AnswerClass: Sendable {
       ? .failure : status >= 400 || grpcStatus ?? 0 != 0 ? .rejection : status >= 300 && status != 304 ? .redirect : .success
   }
 
+  /// An attempt at a version in a release. A version that hangs fails in no other way than by callers that leave. Nor may one be
+  /// promoted that the policies deny, or that lacks a method.
   public init(ofAttempt status: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = []) {
-    let isFailed = CallOutcome.failsRelease(status: status, grpcStatus: grpcStatus, flags: flags)
+    let isFailed =
+      switch CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags) {
+      case .succeeded: false
+      case .refused: status == 403 || grpcStatus == 7 || grpcStatus == 12
+      case .abandoned, .failed: true
+      }
     self.init(status: status, grpcStatus: grpcStatus, isFailed: isFailed)
   }
 }

@@ -8,16 +8,7 @@ public enum CallOutcome: Hashable, Sendable {
   case refused
   /// The caller left before any response.
   case abandoned
-  case failed(Failure)
-
-  public enum Failure: Hashable, Sendable {
-    case injected, missingDestination, noEndpoint, overflow, timeout, connect, closed, reset, dns, overload, invalidResponse,
-      noRoute, endedByNode
-    /// After the head of the response.
-    case brokenOff, stalled
-    case status(UInt16)
-    case grpcStatus(UInt8)
-  }
+  case failed(CallCause)
 
   /// A caller that leaves sooner has probably changed its mind. One that leaves later has probably given up.
   public static let abandonedAfterMilliseconds: Double = 500
@@ -31,11 +22,11 @@ public enum CallOutcome: Hashable, Sendable {
     if isOpaque {
       self = flags.isDisjoint(with: Self.ofConnections) ? .succeeded : .failed(Self.cause(in: flags) ?? .connect)
     } else if status >= 500 {
-      self = .failed(Self.cause(in: flags) ?? .status(status))
+      self = .failed(Self.cause(in: flags) ?? .application)
     } else if status == 0 {
       self = Self.cause(in: flags).map { .failed($0) } ?? .abandoned
     } else if let grpcStatus, Self.serverErrors.contains(grpcStatus) {
-      self = .failed(Self.cause(in: flags) ?? .grpcStatus(grpcStatus))
+      self = .failed(Self.cause(in: flags) ?? .application)
     } else if !flags.isDisjoint(with: [.upstreamConnectionTermination, .upstreamRemoteReset, .upstreamProtocolError]) {
       self = .failed(.brokenOff)
     } else if !flags.isDisjoint(with: [.localReset, .overloadManager]) {
@@ -49,17 +40,7 @@ public enum CallOutcome: Hashable, Sendable {
     }
   }
 
-  public var failure: Failure? { if case .failed(let failure) = self { failure } else { nil } }
-
-  /// Whether an attempt counts against a version in a release. A version that hangs fails in no other way where callers have timeouts.
-  /// Nor may one be promoted that the policies deny, or that lacks a method; an application's usual refusals are the same at both sides.
-  public static func failsRelease(status: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = []) -> Bool {
-    switch CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags) {
-    case .succeeded: false
-    case .refused: status == 403 || grpcStatus == 7 || grpcStatus == 12
-    case .abandoned, .failed: true
-    }
-  }
+  public var failure: CallCause? { if case .failed(let failure) = self { failure } else { nil } }
 
   /// gRPC's UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS.
   private static let serverErrors: Set<UInt8> = [2, 4, 13, 14, 15]
@@ -68,27 +49,20 @@ public enum CallOutcome: Hashable, Sendable {
 
   private static let ofConnections: ResponseFlags = [
     .noHealthyUpstream, .upstreamConnectionFailure, .upstreamOverflow, .noRouteFound, .noClusterFound,
-    .upstreamRetryLimitExceeded, .dnsResolutionFailed, .upstreamRemoteReset,
+    .upstreamRetryLimitExceeded, .dnsResolutionFailed, .upstreamRemoteReset, .overloadManager,
   ]
 
-  private static func cause(in flags: ResponseFlags) -> Failure? {
+  static func cause(in flags: ResponseFlags) -> CallCause? {
     flags.isEmpty ? nil : causes.first { flags.contains($0.flag) }?.failure
   }
 
-  private static let causes: [(flag: ResponseFlags, failure: Failure)] = [
+  private static let causes: [(flag: ResponseFlags, failure: CallCause)] = [
     (.faultInjected, .injected), (.noClusterFound, .missingDestination), (.noHealthyUpstream, .noEndpoint),
     (.upstreamOverflow, .overflow), (.upstreamRequestTimeout, .timeout), (.dnsResolutionFailed, .dns),
     (.upstreamConnectionFailure, .connect), (.upstreamConnectionTermination, .closed), (.upstreamRemoteReset, .reset),
     (.overloadManager, .overload), (.upstreamProtocolError, .invalidResponse), (.noRouteFound, .noRoute),
     (.localReset, .endedByNode),
   ]
-}
-
-extension RequestOutcome {
-  public var call: CallOutcome {
-    if let cut { return cut == .request ? .succeeded : .failed(.stalled) }
-    return CallOutcome(status: responseCode, grpcStatus: grpcStatus, flags: flags, isOpaque: requestProtocol == .tcp)
-  }
 }
 
 extension ResponseFlags {

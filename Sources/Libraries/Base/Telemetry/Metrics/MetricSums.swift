@@ -49,8 +49,6 @@ struct MetricSums {
   private mutating func add(
     _ flow: Int, _ outcome: RequestOutcome, _ cells: ArraySlice<UInt64>, _ native: NativeHistograms?
   ) -> Int {
-    var outcome = outcome
-    outcome.cut = nil
     let key = SeriesTable.Key(UInt32(flow), outcome)
     guard let known = table.value(for: key) else {
       table.insert(Int32(sums.count), for: key)

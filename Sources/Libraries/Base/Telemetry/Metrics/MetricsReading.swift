@@ -52,16 +52,7 @@ public struct MetricsReading: Sendable {
     return labels
   }
 
-  /// Each series with its flow and cells: of HTTP the number of requests, the 20 buckets of their durations in nanoseconds, the sum of
-  /// these, and more; of TCP connections opened, closed, bytes sent and received.
-  ///
-  /// - Parameter body: gets a number that stands for the series as long as the worker runs.
-  public func visitSeries(
-    _ body: (_ series: Int, _ flow: UInt32, _ outcome: RequestOutcome, _ cells: Span<UInt64>) -> Void
-  ) {
-    http.series.forEach { row, series in body(row << 1, series.flow, series.outcome, http.cells.row(row).span) }
-    tcp.series.forEach { row, series in body(row << 1 | 1, series.flow, series.outcome, tcp.cells.row(row).span) }
-  }
+  public func labels(of flow: FlowID) -> FlowLabels { flows[Int(flow.index)] }
 
   /// The standard families with the sums of all workers: by name, and their series by labels.
   public static func families(_ workers: [MetricsReading]) -> [MetricFamily] {

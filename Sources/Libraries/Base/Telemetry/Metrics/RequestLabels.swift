@@ -93,6 +93,8 @@ public struct FlowLabels: Hashable, Sendable {
 /// A flow's number in one worker's `RequestMetrics`; a plain integer, cheap to keep beside an endpoint.
 public struct FlowID: Hashable, Sendable {
   let index: UInt32
+  /// The same number for all flows to one service.
+  var service: UInt32 = 0
 }
 
 public enum RequestProtocol: UInt8, Hashable, Sendable {
@@ -129,15 +131,6 @@ public struct RequestOutcome: Hashable, Sendable {
   public var grpcStatus: UInt8?
   public var flags: ResponseFlags
   public var security: ConnectionSecurity
-  /// No label shows this.
-  public var cut: Cut?
-
-  /// When the client has left.
-  public enum Cut: UInt8, Sendable {
-    /// Before it had sent the whole request.
-    case request = 1
-    case stalledResponse = 2
-  }
 
   public init(
     requestProtocol: RequestProtocol, responseCode: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = [],

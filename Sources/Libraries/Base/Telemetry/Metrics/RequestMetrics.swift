@@ -25,6 +25,8 @@ public struct RequestMetrics: Sendable {
   private var flowOf: [FlowLabels: UInt32] = [:]
   /// Flows with the values of labels that depend on the request, by the flow without them.
   private var taggedFlows: [UInt32: [[String]: UInt32]] = [:]
+  private var services: [String: UInt32] = [:]
+  private var serviceOfFlow: [UInt32] = []
   private var unregisteredServices: Set<String> = []
   private var table = SeriesTable()
   private var countsNativeBuckets = false
@@ -37,7 +39,14 @@ public struct RequestMetrics: Sendable {
 
   /// The number of a flow; assigned on first use. Beyond the limits a flow is counted with its names replaced by `other`.
   public mutating func flow(_ labels: FlowLabels) -> FlowID {
-    if let known = flowOf[labels] { return FlowID(index: known) }
+    let index = index(of: labels)
+    return id(of: index)
+  }
+
+  private func id(of index: UInt32) -> FlowID { FlowID(index: index, service: serviceOfFlow[Int(index)]) }
+
+  private mutating func index(of labels: FlowLabels) -> UInt32 {
+    if let known = flowOf[labels] { return known }
     var kept = labels
     if !labels.service.isRegistered, !unregisteredServices.contains(labels.service.host) {
       if unregisteredServices.count < TelemetryLimits.unregisteredServicesMax {
@@ -45,21 +54,21 @@ public struct RequestMetrics: Sendable {
       } else {
         kept.service.host = "other"
         unregisteredServices.insert("other")
-        if let known = flowOf[kept] { return FlowID(index: known) }
+        if let known = flowOf[kept] { return known }
       }
     }
-    if reading.flows.count >= TelemetryLimits.flowsMax { return FlowID(index: otherFlowIndex(labels.reporter)) }
-    return FlowID(index: append(kept))
+    if reading.flows.count >= TelemetryLimits.flowsMax { return otherFlowIndex(labels.reporter) }
+    return append(kept)
   }
 
   /// The same flow where these are the values of its labels that depend on the request. Beyond the limit they are `other`.
   public mutating func flow(_ flow: FlowID, tagged values: [String]) -> FlowID {
-    if let known = taggedFlows[flow.index]?[values] { return FlowID(index: known) }
+    if let known = taggedFlows[flow.index]?[values] { return id(of: known) }
     var labels = reading.flows[Int(flow.index)]
     labels.tagValues = values
     if taggedFlows[flow.index, default: [:]].count >= TelemetryLimits.tagValuesMax {
       labels.tagValues = values.map { _ in "other" }
-      if let known = taggedFlows[flow.index]?[labels.tagValues] { return FlowID(index: known) }
+      if let known = taggedFlows[flow.index]?[labels.tagValues] { return id(of: known) }
     }
     let tagged = self.flow(labels)
     taggedFlows[flow.index, default: [:]][labels.tagValues] = tagged.index
@@ -81,6 +90,9 @@ public struct RequestMetrics: Sendable {
     let index = UInt32(reading.flows.count)
     reading.flows.append(labels)
     flowOf[labels] = index
+    let service = services[labels.service.host] ?? UInt32(services.count)
+    services[labels.service.host] = service
+    serviceOfFlow.append(service)
     return index
   }
 

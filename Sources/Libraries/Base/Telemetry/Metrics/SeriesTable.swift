@@ -15,7 +15,6 @@ struct SeriesTable: Sendable {
     init(_ flow: UInt32, _ outcome: RequestOutcome) {
       var packed = UInt64(outcome.responseCode) << 48
       packed |= UInt64(outcome.grpcStatus ?? .max) << 40
-      packed |= UInt64(outcome.cut?.rawValue ?? 0) << 38
       packed |= UInt64(outcome.requestProtocol.rawValue) << 36
       packed |= UInt64(outcome.security.rawValue) << 32
       packed |= UInt64(outcome.flags.rawValue)

@@ -166,11 +166,14 @@ struct ByteStream: ~Copyable {
 
 extension ProxyError.ConnectFailure {
   /// - Parameter code: of connecting.
-  init(errno code: Int32) {
+  init(errno code: Int32, isIPv6: Bool = false) {
     switch code {
     case ECONNREFUSED: self = .refused
     case ETIMEDOUT: self = .timedOut
     case EMFILE, ENFILE: self = .outOfFiles
+    case EADDRINUSE: self = .noLocalPort
+    // Without an IPv6 address of its own, a host gets the same code.
+    case EADDRNOTAVAIL where !isIPv6: self = .noLocalPort
     default: self = .unreachable
     }
   }
@@ -179,6 +182,8 @@ extension ProxyError.ConnectFailure {
     let fault: TLSFault =
       switch error {
       case .noOwnCertificate: .noOwnCertificate
+      case .certificate(.expired): .expiredPeer
+      case .certificate(.wrongHost), .certificate(.unexpectedIdentity): .misnamedPeer
       case .certificate: .untrustedPeer
       case .alert: .refusedByPeer
       case .violation: .notTLS

@@ -21,6 +21,7 @@ extension Exchange {
   }
 
   func endWaitForEndpoint() {
+    info.hasWaitedOnPurpose = true
     routing.clusterState?.load.endPending()
     beginAttempt()
   }

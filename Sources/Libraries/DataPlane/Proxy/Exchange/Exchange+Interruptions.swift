@@ -1,6 +1,7 @@
 import HTTP2
 import HTTPCodec
 import Primitives
+import Telemetry
 import Traffic
 
 // How an exchange ends before its response is whole: by a timer, a failed upstream, a lack of memory, or the client.
@@ -12,11 +13,20 @@ extension Exchange {
       info.details = "response_timeout"
       return cutLateResponse()
     }
+    noteEndOfWait()
     dropUpstream()
     if !wasAnswered { settleAttempt(status: 0) }
     var answer = LocalReply(error)
     if grpc?.isCallersDeadline == true { answer.grpcStatus = GRPCStatus.deadlineExceeded }
     reply(ProxyReply(answer))
+  }
+
+  /// Notes what a request was waiting for when its time was over, if not for the response.
+  func noteEndOfWait() {
+    guard phase == .connecting else { return }
+    info.hasLeftQueue = attempt.upstream == nil
+    guard !info.hasLeftQueue, now - attempt.began >= .milliseconds(CallOutcome.abandonedAfterMilliseconds) else { return }
+    info.cause = ProxyError.ConnectFailure.timedOut.cause(isToNode: attempt.isMesh)
   }
 
   /// Nothing moved for too long.
@@ -88,6 +98,8 @@ extension Exchange {
     if phase == .connecting || phase == .sending { countForRelease(status: 0) }
     if phase == .responding { noteLeavingResponse() }
     if timers.isWaitingForEndpoint { info.flags.insert(.noHealthyUpstream) }
+    if phase == .sending, UnansweredRequests.waitBegan(of: self) != nil, !body.hasEnded { info.cause = .callerLeft }
+    noteEndOfWait()
     dropUpstream()
     info.downstreamCause = cause
     if phase != .tunnel {

@@ -1,5 +1,6 @@
 import HTTPCodec
 import Primitives
+import Telemetry
 import Traffic
 
 // The proxy's own responses. Once a request has a route, they carry that route's header changes like those of an
@@ -20,7 +21,7 @@ extension Exchange {
     dropUpstream()
     managed?.buffer.cancel()
     worker.counters.localReplies += 1
-    countRefusal(answer.answer)
+    if countRefusal(answer.answer) || answer.isRefusal { info.cause = .refusedByMesh }
     info.status = answer.answer.status
     info.flags.formUnion(answer.answer.flags)
     info.details = answer.answer.details
@@ -47,7 +48,12 @@ extension Exchange {
     worker.addDate(to: &response.headers)
     if answer.answer.status >= 400, !hidesRequestID { tellRequestID(&response.headers) }
     grpc?.status = GRPCStatus.read(response.headers)
-
+    // Only the nodes of this site name the calling workload.
+    if peers.inbound != nil, peers.source != nil, caller.peer != nil, !caller.isInner,
+      let cause = info.cause ?? CallOutcome(status: info.status, flags: info.flags).failure
+    {
+      CauseField.write(cause, to: &response.headers)
+    }
     info.notes?.answers(with: response.headers, at: now, isUpstreams: false)
     return body
   }

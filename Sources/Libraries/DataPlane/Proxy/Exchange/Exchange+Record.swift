@@ -30,15 +30,19 @@ extension Exchange {
   }
 
   private func record() {
-    let finished = FinishedRequest(
-      status: info.status, isGRPC: isGRPC, grpcStatus: grpc?.status, flags: info.flags, duration: now - info.began,
+    var finished = FinishedRequest(
+      status: info.status, isGRPC: isGRPC, grpcStatus: grpc?.status, flags: info.flags, duration: now - info.began, ended: now,
       requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes,
       responseBytes: info.responseHeadBytes + info.responseBodyBytes,
       requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: grpc?.responseMessages.count ?? 0,
-      traceID: tracing.traceID,
-      cut: info.status != 0 ? info.isStalled ? .stalledResponse : nil : !body.hasEnded && head.framing != .none ? .request : nil
-    )
-    if peers.sourceLocal != nil { worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) } }
+      traceID: tracing.traceID, cause: info.cause)
+    if info.status == 0 || now.nanoseconds &- info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds {
+      explainTime(of: &finished)
+    }
+    if peers.sourceLocal != nil {
+      let flow = worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) }
+      RequestEntry(exchange: self).count(flow, finished.result, nanoseconds: finished.waitNanoseconds)
+    }
     // The workload's side, where no other node counts it.
     if let target = inboundAdmission?.target ?? peers.inbound {
       countAtWorkload(target, finished)
@@ -47,6 +51,22 @@ extension Exchange {
     if let trace { tracing.endTrace(trace, finished) }
     if state.isLogging { writeLog() }
     pastRequests.keepIfTelling(isTraced: finished.traceID != nil)
+  }
+
+  /// Says where a long or unanswered request has spent its time, unless that was at the server.
+  @inline(never) private func explainTime(of finished: inout FinishedRequest) {
+    let isStream = !info.hasLength && finished.duration >= .seconds(CallOutcome.unansweredAfterSeconds)
+    if isStream || info.status == 101 || info.hasWaitedOnPurpose { finished.headMilliseconds = info.serviceMilliseconds }
+    guard finished.cause == nil else { return }
+    if info.isStalled {
+      finished.cause = .stalled
+    } else if info.status == 0, !body.hasEnded, head.framing != .none, !info.flags.contains(.noHealthyUpstream) {
+      finished.cause = .unfinishedUpload
+    } else if info.status != 0, info.responseBodyBytes == 0, info.flags.contains(.downstreamConnectionTermination) {
+      finished.cause = .callerLeft
+    } else if attempt.began < info.began || now - attempt.began < attempt.began - info.began || info.hasLeftQueue {
+      finished.cause = .heldByNode
+    }
   }
 
   /// Records a request at a gateway as its policies saw it, before any rewrite.
@@ -67,7 +87,7 @@ extension Exchange {
   }
 
   /// The client's side.
-  private var sourceHop: Hop {
+  var sourceHop: Hop {
     let isSecure = attempt.endpoint.map { $0.isLocal || $0.mesh != nil } ?? false
     func hop(to service: Int?, _ host: String? = nil, _ name: String = Hop.passthrough) -> Hop {
       Hop(

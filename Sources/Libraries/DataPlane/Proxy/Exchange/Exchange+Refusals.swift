@@ -15,17 +15,24 @@ extension Exchange {
   }
 
   /// Counts a local reply that routing or parsing has decided on. `AdmissionPipeline.record` counts those of admission.
-  func countRefusal(_ answer: LocalReply) {
+  /// Returns false for one that is no refusal.
+  func countRefusal(_ answer: LocalReply) -> Bool {
     if answer.flags.contains(.downstreamProtocolError) {
       // A client that falls silent or leaves has not been refused.
-      guard answer.status != 408, !answer.details.hasSuffix(MessageError.Reason.endedEarly.rawValue) else { return }
-      if head.methodName.isEmpty { return worker.refusals.count(.protocolError, answer.details, from: caller, in: state) }
-      worker.refusals.count(.protocolError, answer.details, ends, in: state)
+      guard answer.status != 408, !answer.details.hasSuffix(MessageError.Reason.endedEarly.rawValue) else { return false }
+      if head.methodName.isEmpty {
+        worker.refusals.count(.protocolError, answer.details, from: caller, in: state)
+      } else {
+        worker.refusals.count(.protocolError, answer.details, ends, in: state)
+      }
     } else if answer.flags.contains(.noRouteFound) {
       worker.refusals.count(.noRoute, requestLine, ends, in: state)
     } else if case .blackHole = routing.plan.outcome, answer.status == 502 {
       worker.refusals.count(.registryOnly, requestLine, ends, in: state)
+    } else {
+      return false
     }
+    return true
   }
 
   /// Without the query, which may hold secrets.

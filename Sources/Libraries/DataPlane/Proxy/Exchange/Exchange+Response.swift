@@ -3,6 +3,7 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 // The upstream's answer, or another try.
@@ -35,6 +36,7 @@ extension Exchange: UpstreamObserver {
     if response.status == 101 { return switchProtocols(&response) }
     let isNotProcessed = attempt.isMesh && response.headers.contains(.notProcessed)
     if isNotProcessed || response.status >= 400 || routing.overrides != nil || response.headers.contains(.grpcStatus) {
+      info.cause = attempt.isMesh ? CauseField.read(response.headers) : nil
       if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response)), isSent: !isNotProcessed) {
         return
       }
@@ -129,6 +131,7 @@ extension Exchange: UpstreamObserver {
     info.responseMoved = now
     if client.pendingOutput >= ProxyLimits.outputHighWater {
       info.responseMoved = .distantFuture
+      info.hasWaitedOnPurpose = true
       attempt.upstream?.pause()
     }
   }
@@ -198,6 +201,7 @@ extension Exchange: UpstreamObserver {
     case .sending: attemptFailed(failure)
     case .responding:
       note(failure)
+      if failure.isNodeLost { info.cause = .nodeLost }
       if makeWayForReply() { return reply(localReply(for: failure)) }
       if managed?.gatewayResponse?.isReplaced == true { return endResponse(trailers: nil) }
       if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
@@ -219,14 +223,15 @@ extension Exchange: UpstreamObserver {
       settleAttempt(status: 0)
       return reply(failure.error)
     }
+    info.cause = failure.callCause(isToNode: attempt.isMesh)
     var input = retryInput(after: outcome)
     failure.describe(in: &input)
     let decision = RetryDecision(input, random: &worker.random)
     if case .connect(let why) = failure.reason {
-      if why != .outOfFiles, attempt.isCounted, let ticket = attempt.ticket {
+      if !why.isLocal, attempt.isCounted, let ticket = attempt.ticket {
         routing.clusterState?.balancer.report(.connectFailed, ticket, now: now)
       }
-      if why != .outOfFiles { countForRelease(status: 0) }
+      if !why.isLocal { countForRelease(status: 0) }
       info.tlsFault = if case .tls(let fault, _) = why { fault } else { nil }
     } else if outcome != .notProcessed, decision != .reconnect {
       settleAttempt(status: 0)
@@ -262,6 +267,7 @@ extension Exchange: UpstreamObserver {
 
   func attemptTimedOut() {
     guard phase == .connecting || phase == .sending else { return }
+    noteEndOfWait()
     dropUpstream()
     settleAttempt(status: 0)
     if tryAgain(after: .perTryTimeout) { return }
@@ -298,6 +304,7 @@ extension Exchange: UpstreamObserver {
       if reason == .exhausted, retries.count > 0 { info.flags.insert(.upstreamRetryLimitExceeded) }
       return false
     case .reconnect:
+      info.cause = nil
       retries.forgetAttempt()
       retries.mustOpenNew = true
       uncount()
@@ -339,6 +346,8 @@ extension Exchange: UpstreamObserver {
 
   private func leaveAttempt(after outcome: AttemptOutcome) {
     pastRequests.note(failedAttempt: outcome)
+    RequestEntry(exchange: self).count(retried: outcome)
+    info.cause = nil
     countForRelease(dropped: outcome)
     dropUpstream()
     if trace != nil { tracing.endAttemptSpan(after: outcome) }

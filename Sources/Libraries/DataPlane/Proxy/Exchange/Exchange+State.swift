@@ -3,6 +3,7 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 // The state of an exchange for one request, by subject. Each value begins anew with every request, as a whole.
@@ -186,6 +187,12 @@ extension Exchange {
     var details = ""
     var transportFailure = ""
     var tlsFault: TLSFault?
+    /// Why the current attempt, or the request, has failed, where that is more than the flags say.
+    var cause: CallCause?
+    /// The request has waited for a client that reads slowly, or for an endpoint of a service that asks for that.
+    var hasWaitedOnPurpose: Bool = false
+    /// The request has ended while it waited for a connection of its pool.
+    var hasLeftQueue: Bool = false
     /// Of the latest attempt that failed.
     var isNodeLost: Bool = false
     var lacksExtendedConnect: Bool = false

@@ -97,7 +97,7 @@ extension Exchange {
       grpcStatus = response.grpcStatus
     }
     return FinishedRequest(
-      status: status, isGRPC: isGRPC, grpcStatus: grpcStatus, flags: flags, duration: now - attempt.began,
+      status: status, isGRPC: isGRPC, grpcStatus: grpcStatus, flags: flags, duration: now - attempt.began, ended: now,
       requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes, responseBytes: 0,
       requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: 0)
   }

@@ -1,6 +1,7 @@
 import HTTPCodec
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// An answer the proxy gives itself: what the decision says, and what the connection adds.
@@ -14,6 +15,8 @@ struct ProxyReply {
   var closes = false
   /// The operations of its route on response fields, and what CORS adds, apply to it.
   var takesRouteChanges = true
+  /// A step of admission has kept the request from the application on purpose.
+  private(set) var isRefusal: Bool = false
 
   init(_ answer: LocalReply, closes: Bool = false) {
     self.answer = answer
@@ -24,6 +27,7 @@ struct ProxyReply {
   init(_ refusal: Admission.Refusal) {
     self.init(refusal.answer)
     body = refusal.body
+    isRefusal = (400..<500).contains(answer.status) || RefusedCall.Reason(ofAdmission: answer) != nil
     fields = refusal.fields.compactMap { field in
       guard let name = HeaderName(bytes: field.name), !name.known.isFraming else { return nil }
       return (name, field.value)

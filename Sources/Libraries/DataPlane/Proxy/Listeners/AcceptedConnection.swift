@@ -247,10 +247,29 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard stream != nil, let result = stream?.handshake() else { return }
     switch result {
     case .wouldBlock: return
-    case .failed(let error): fail(error.description)
+    // The probe of a load balancer leaves without a word.
+    case .failed(let error):
+      if case .tls(let fault, _) = ProxyError.ConnectFailure(error), fault != .other { countHandshake(failedBy: fault.cause) }
+      fail(error.description)
     case .done:
+      countHandshake(failedBy: nil)
       worker.counters.shookHands(resumed: stream?.isResumed)
       serveTLS()
+    }
+  }
+
+  /// At the mesh port, the caller's node counts it.
+  private func countHandshake(failedBy cause: CallCause?) {
+    guard port.isGateway, state.snapshot.localWorkloads.indices.contains(port.localWorkload) else { return }
+    let hop = Hop(
+      reporter: .destination, isSecure: false, destination: state.snapshot.localWorkloads[port.localWorkload].workload)
+    let flow = worker.telemetry.flow(hop, state)
+    let number = caller.localAddress.port ?? 0
+    let result = CallResult(.handshake, cause: cause)
+    worker.telemetry.ledger.count(flow, result, nanoseconds: 0, at: worker.loop.now, wayKey: UInt64(number)) {
+      var way = CallWay()
+      way.route = "port \(number)"
+      return way
     }
   }
 

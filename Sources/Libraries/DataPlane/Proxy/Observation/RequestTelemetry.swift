@@ -32,6 +32,8 @@ struct RequestTelemetry {
 
   private(set) var metrics = RequestMetrics()
   var calls: CallRecord
+  var ledger: CallLedger = .init()
+  var failingPaths: FailingPaths = .init()
   private var flows: [Key: FlowID] = [:]
   private var flowsByIdentity: [IdentityKey: FlowID] = [:]
   /// The flows that were counted last, each in its key's place: most requests find theirs without hashing by the table.
@@ -71,10 +73,9 @@ struct RequestTelemetry {
     let counted = tags.isEmpty ? flow : tagged(flow, isServer: hop.reporter != .source, attributes)
     let security: ConnectionSecurity =
       hop.reporter == .source ? .unknown : hop.isSecure ? .mutualTLS : .none
-    var outcome = RequestOutcome(
+    let outcome = RequestOutcome(
       requestProtocol: finished.isGRPC ? .grpc : .http, responseCode: finished.status, grpcStatus: finished.grpcStatus,
       flags: finished.flags, security: security)
-    outcome.cut = finished.cut
     metrics.record(
       counted, outcome, duration: finished.duration, requestBytes: finished.requestBytes, responseBytes: finished.responseBytes)
     if finished.isGRPC {
@@ -84,7 +85,25 @@ struct RequestTelemetry {
       metrics.recordTrace(
         trace, counted, outcome, duration: finished.duration, unixMilliseconds: wallClockMilliseconds())
     }
+    if hop.reporter == .destination {
+      count(received: hop, flow, state, finished.result, nanoseconds: finished.waitNanoseconds, at: finished.ended)
+    }
     return flow
+  }
+
+  /// Enters a call in the ledger, on the side of the called workload.
+  mutating func count(received hop: Hop, _ state: ServingState, _ result: CallResult, nanoseconds: UInt64, at now: Instant) {
+    count(received: hop, flow(hop, state), state, result, nanoseconds: nanoseconds, at: now)
+  }
+
+  @inline(__always) private mutating func count(
+    received hop: Hop, _ flow: FlowID, _ state: ServingState, _ result: CallResult, nanoseconds: UInt64, at now: Instant
+  ) {
+    let source = hop.source
+    let destination = hop.destination
+    ledger.count(flow, result, nanoseconds: nanoseconds, at: now, wayKey: UInt64(truncatingIfNeeded: source ?? -1)) {
+      CallWay(from: source, to: destination, state.snapshot)
+    }
   }
 
   /// The same for a call of the mesh itself, which has no attributes.
@@ -267,6 +286,7 @@ struct FinishedRequest {
   var grpcStatus: UInt8?
   var flags: ResponseFlags
   var duration: Duration
+  var ended: Instant
   /// On the wire, heads included.
   var requestBytes: UInt64
   var responseBytes: UInt64
@@ -275,5 +295,10 @@ struct FinishedRequest {
   var responseMessages: UInt64
   /// Set for a sampled request.
   var traceID: TraceID? = nil
-  var cut: RequestOutcome.Cut?
+  var cause: CallCause?
+  /// Set where the rest of the duration says nothing against the server, as with a stream.
+  var headMilliseconds: UInt64?
+
+  var result: CallResult { CallResult(.request, status: status, grpcStatus: grpcStatus, flags: flags, cause: cause) }
+  var waitNanoseconds: UInt64 { headMilliseconds.map { $0 &* 1_000_000 } ?? UInt64(max(0, duration.nanosecondsClamped)) }
 }

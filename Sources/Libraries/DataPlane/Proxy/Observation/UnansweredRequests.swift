@@ -1,41 +1,29 @@
 import Primitives
-import SnapshotModel
 import Telemetry
 
-/// Finds the services that leave requests without a response. Metrics count a request only when it has ended.
+/// Finds the requests that wait long for a response. Everything else counts a request only when it has ended.
 enum UnansweredRequests {
-  /// One request may be slow by its nature.
-  private static let requestsMin: Int = 3
+  private static let bound: Duration = .seconds(CallOutcome.unansweredAfterSeconds)
 
-  /// The service of each such request, as `namespace/name`.
-  static func services(of worker: Worker) -> [String] {
-    var found: [String] = []
-    for connection in worker.clientConnections where connection.requestsUnderWay > 0 {
-      found += connection.exchanges.compactMap(service)
-    }
-    return found
+  static func all(at worker: Worker) -> [Exchange] {
+    worker.clientConnections.filter { $0.requestsUnderWay > 0 }.flatMap(\.exchanges).filter { hasWaited(bound, $0) }
   }
 
   /// Those that have become unanswered in the last 10 s. Asked so often, it finds each once.
-  static func newlyUnanswered(at worker: Worker) -> [Exchange] {
-    let bound = Duration.seconds(CallOutcome.unansweredAfterSeconds)
-    return worker.clientConnections.filter { $0.requestsUnderWay > 0 }.flatMap(\.exchanges).filter {
-      [.deciding, .connecting, .sending].contains($0.phase) && $0.body.hasEnded
-        && (bound..<(bound * 2)).contains($0.now - $0.info.began)
+  static func newlyUnanswered(at worker: Worker) -> [Exchange] { all(at: worker).filter { !hasWaited(bound * 2, $0) } }
+
+  /// Since when the request waits for its server to read the upload, to answer, or to go on with a body of a known length.
+  static func waitBegan(of exchange: Exchange) -> Instant? {
+    switch exchange.phase {
+    case .idle, .tunnel: nil
+    case .responding: exchange.info.hasLength ? exchange.info.responseMoved : nil
+    case _ where exchange.body.hasEnded: exchange.info.began
+    case .deciding, .connecting, .sending:
+      exchange.attempt.upstream?.pendingOutput ?? 0 > 0 ? max(exchange.info.began, exchange.body.movedAt) : nil
     }
   }
 
-  static func frequent(_ services: some Sequence<String>) -> [String] {
-    Dictionary(grouping: services, by: \.self).filter { $0.value.count >= requestsMin }.keys.sorted()
-  }
-
-  private static func service(awaitedBy exchange: Exchange) -> String? {
-    guard exchange.phase == .sending, exchange.body.hasEnded, exchange.peers.sourceLocal != nil,
-      exchange.now - exchange.info.began >= .seconds(CallOutcome.unansweredAfterSeconds),
-      let cluster = exchange.routing.cluster, exchange.snapshot.clusters.indices.contains(cluster),
-      let index = exchange.snapshot.clusters.peek(cluster).service
-    else { return nil }
-    let service = exchange.snapshot.services[index]
-    return "\(service.namespace)/\(service.name)"
+  private static func hasWaited(_ time: Duration, _ exchange: Exchange) -> Bool {
+    waitBegan(of: exchange).map { $0 < exchange.now && exchange.now - $0 >= time } ?? false
   }
 }

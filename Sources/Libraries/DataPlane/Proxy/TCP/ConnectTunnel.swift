@@ -208,6 +208,7 @@ final class TunnelEnd: TCPEnd {
     response.begin(status: Int(refusal.status), framing: .length(UInt64(text.count)))
     response.headers.add(Names.contentType, Names.plainText)
     response.headers.set(Names.contentLength, number: UInt64(text.count))
+    if let cause = refusal.cause { CauseField.write(cause, to: &response.headers) }
     _ = client.respond(response, closing: false)
     text.withUnsafeBufferPointer { client.write($0) }
     client.end(trailers: nil)

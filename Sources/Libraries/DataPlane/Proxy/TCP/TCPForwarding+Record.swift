@@ -33,9 +33,13 @@ extension TCPForwarding {
 
   func count(opened: UInt64 = 0, closed: UInt64 = 0, sent: UInt64 = 0, received: UInt64 = 0) {
     let events = TCPEvents(flags: flags, opened: opened, closed: closed, sent: sent, received: received)
-    if routeInput.sourceLocal != nil { worker.telemetry.record(sourceHop, state, events) { ConnectionAttributes(self) } }
+    if routeInput.sourceLocal != nil {
+      worker.telemetry.record(sourceHop(to: endpoint), state, events) { ConnectionAttributes(self) }
+    }
     if let workloadHop { worker.telemetry.record(workloadHop, state, events) { ConnectionAttributes(self) } }
     if opened &+ closed > 0, worker.kept.isTapped { ConnectionTap(forwarding: self).tell(isEnd: closed > 0) }
+    let kind: CallResult.Kind = opened > 0 ? .connectionOpened : closed > 0 ? .connectionEnded : .connectionUsed
+    if kind != .connectionUsed || phase != .closed { ConnectionEntry(forwarding: self).count(kind) }
     if closed > 0 { countRefusal() }
     guard opened > 0 else { return }
     if let workloadHop { noteAtWorkload(workloadHop) }
@@ -43,7 +47,7 @@ extension TCPForwarding {
     for findings in [pipeline.gateway, pipeline.egress, pipeline.workload] { findings.trace?.record(on: worker) }
   }
 
-  private var sourceHop: Hop {
+  func sourceHop(to endpoint: Endpoint?) -> Hop {
     var hop = Hop(reporter: .source, isSecure: endpoint.map { $0.isLocal || $0.mesh != nil } ?? false)
     hop.localWorkload = routeInput.sourceLocal
     hop.source = routeInput.source

@@ -9,11 +9,44 @@ extension TCPForwarding {
     case deniedUnlessHTTP
     case denied, noRoute, noCluster, blackHole, noEndpoint, overflow, connectFailed
 
+    /// Nil where the last attempt knows it.
+    var cause: CallCause? {
+      switch self {
+      case .deniedUnlessHTTP, .denied, .noRoute, .blackHole: .refusedByMesh
+      case .noCluster: .missingDestination
+      case .noEndpoint: .noEndpoint
+      case .overflow: .overflow
+      case .connectFailed: nil
+      }
+    }
+
     /// The reason for an admission step's refusal.
     init(_ refusal: Admission.Refusal) {
       self =
         refusal.answer.flags.contains(.upstreamOverflow) ? .overflow : refusal.mayAdmitRequests ? .deniedUnlessHTTP : .denied
     }
+  }
+
+  /// Closes the client's side; no server has got a byte.
+  func refuse(_ refusal: Refusal) {
+    guard !mayStillSpeakHTTP(refusal) else { return }
+    switch refusal {
+    case .denied, .deniedUnlessHTTP, .blackHole: break
+    case .noRoute: flags.insert(.noRouteFound)
+    case .noCluster: flags.insert(.noClusterFound)
+    case .noEndpoint: flags.insert(.noHealthyUpstream)
+    case .overflow: flags.insert(.upstreamOverflow)
+    case .connectFailed: flags.insert(lastFailure == .outOfFiles ? .overloadManager : .upstreamConnectionFailure)
+    }
+    cause = refusal.cause ?? cause
+    if let authority = routeInput.authority, client.awaitsAnswer {
+      var answer = tunnelRefusal(refusal, of: authority)
+      if caller.peer?.isForeign == false { answer.cause = cause }
+      self.answer = answer
+      client.refuse(answer)
+    }
+    client.close(abortively: false)
+    finish()
   }
 
   var ends: CallEnds {
@@ -54,6 +87,8 @@ struct TunnelRefusal {
   var details: String
   /// A line for people.
   var text: String
+  /// Set for another node.
+  var cause: CallCause?
 
   init(_ reply: LocalReply) {
     status = reply.status

@@ -42,13 +42,31 @@ extension TCPForwarding {
     case .clientFailed: flags.insert(.downstreamConnectionTermination)
     case .serverFailed: noteServerFailure()
     }
+    if bytesFromServer == 0, !isFlow, !flags.contains(.upstreamRemoteReset) { noteSilentServer() }
     finish()
+  }
+
+  /// A server may well end a connection that has long been unused, and a client may send without expecting an answer.
+  private func noteSilentServer() {
+    let hasWaited = now - lastMoved >= .milliseconds(CallOutcome.abandonedAfterMilliseconds)
+    guard relay?.hasServerEndedFirst == true else {
+      if bytesFromClient > 0, hasWaited { cause = .callerLeft }
+      return
+    }
+    guard bytesFromClient > 0 || !hasWaited else { return }
+    cause = .closed
+    countLateFailure()
   }
 
   func noteServerFailure() {
     flags.insert(.upstreamRemoteReset)
     if isFlow { flowFailed() }
-    // The connection was counted when it opened, since it may last for days.
+    if (server as? UpstreamTunnel)?.cause == .nodeLost { cause = .nodeLost }
+    countLateFailure()
+  }
+
+  /// The connection was counted when it opened, since it may last for days.
+  private func countLateFailure() {
     if let side = endpoint?.side { cluster?.release?.count(side, .failure) }
   }
 }

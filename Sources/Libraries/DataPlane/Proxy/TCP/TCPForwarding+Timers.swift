@@ -1,6 +1,7 @@
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 // The time limits of an opaque connection.
@@ -74,6 +75,7 @@ extension TCPForwarding {
       return server?.startKeepAlive() ?? ()
     }
     termination = "idle_timeout"
+    cause = .idleTimeout
     close()
   }
 

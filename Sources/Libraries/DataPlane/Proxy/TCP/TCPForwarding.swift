@@ -68,10 +68,14 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   let began: Instant
   var flags: ResponseFlags = []
   var termination = ""
+  /// Why the latest attempt, or the connection, has failed, where that is more than the flags say.
+  var cause: CallCause?
+  /// The endpoint of the latest attempt that has failed, until another one begins.
+  private(set) var failedEndpoint: Endpoint?
   private(set) var transportFailure = ""
   private(set) var lastFailure: ProxyError.ConnectFailure?
   /// The answer to a refused CONNECT.
-  private(set) var answer: TunnelRefusal?
+  var answer: TunnelRefusal?
   private(set) var upstreamAddressText = ""
   private(set) var upstreamLocalText = ""
   var reportedUp: UInt64 = 0
@@ -223,6 +227,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     else { return waitForEndpoint() ? () : refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
     guard count(clusterState, cluster) else { return refuse(.overflow) }
     if found.isForOtherPorts { found = found.at(routeInput.request.port, isTunnel: true) }
+    if failedEndpoint != nil, cause != .refusedByMesh { ConnectionEntry(forwarding: self).count(.retriedAttempt) }
+    failedEndpoint = nil
     endpoint = found
     ticket = chosen
     clusterState.balancer.started(chosen)
@@ -307,18 +313,20 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     // The endpoint is well, and must stay in service for the other callers of this node.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
     if result != .connectFailed { wasDenied = true }
+    let isToNode = endpoint?.mesh != nil && endpoint?.isLocal == false
+    cause = (server as? UpstreamTunnel)?.cause ?? refusal?.cause ?? failure.cause(isToNode: isToNode)
     server?.close(abortively: true)
     server = nil
     worker.counters.upstreamConnectFailures += 1
     lastFailure = failure
     if case .tls(_, let reason) = failure { transportFailure = reason }
     if failure == .dns { flags.insert(.dnsResolutionFailed) }
-    if failure == .outOfFiles { release() } else { settle(result, isFailed: true) }
+    if failure.isLocal { release() } else { settle(result, isFailed: true) }
     if ticket != nil, attempts < ProxyLimits.connectAttempts {
       countFailedAttemptAtWorkload()
       leaveWorkload()
       ticket = nil
-      endpoint = nil
+      failedEndpoint = endpoint.take()
       return beginAttempt()
     }
     if !waitForEndpoint() { refuse(refusal ?? .connectFailed) }
@@ -369,6 +377,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func connected(_ end: any TCPEnd) {
     guard phase == .connecting else { return }
     cancel(&timer)
+    cause = nil
     worker.counters.shookHandsUpstream(resumed: (end as? SocketEnd)?.isResumed)
     settle(.response(status: 200), isFailed: false)
     if state !== worker.state, let reason = reasonToEnd(in: worker.state) {
@@ -379,28 +388,6 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     lastMoved = now
     armIdleTimer()
     if isListening { listenToBoth(end) } else { startRelay(to: end) }
-  }
-
-  // MARK: The end
-
-  /// Closes the client's side; no server has got a byte.
-  func refuse(_ refusal: Refusal) {
-    guard !mayStillSpeakHTTP(refusal) else { return }
-    switch refusal {
-    case .denied, .deniedUnlessHTTP, .blackHole: break
-    case .noRoute: flags.insert(.noRouteFound)
-    case .noCluster: flags.insert(.noClusterFound)
-    case .noEndpoint: flags.insert(.noHealthyUpstream)
-    case .overflow: flags.insert(.upstreamOverflow)
-    case .connectFailed: flags.insert(lastFailure == .outOfFiles ? .overloadManager : .upstreamConnectionFailure)
-    }
-    if let authority = routeInput.authority, client.awaitsAnswer {
-      let answer = tunnelRefusal(refusal, of: authority)
-      self.answer = answer
-      client.refuse(answer)
-    }
-    client.close(abortively: false)
-    finish()
   }
 
   // MARK: A connection of the worker

@@ -62,6 +62,9 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   /// Set once one direction has ended before the other.
   private var halfCloseTimer = TimerToken.none
 
+  /// The server has ended its direction while the client still had its own open.
+  private(set) var hasServerEndedFirst: Bool = false
+
   var bytesFromClient: UInt64 { up.moved }
   var bytesFromServer: UInt64 { down.moved }
 
@@ -140,6 +143,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   private func step(_ flow: Flow, _ budget: inout Int) -> Progress {
     if !flow.held.isEmpty { return drain(flow) }
     if flow.sourceEnded {
+      if flow === down, !up.sourceEnded { hasServerEndedFirst = true }
       guard flow.sink.endWriting() else { return .waits }
       flow.isDone = true
       return .moved

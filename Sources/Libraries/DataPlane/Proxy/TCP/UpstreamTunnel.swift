@@ -2,6 +2,7 @@ import Glibc
 import HTTPCodec
 import Networking
 import Primitives
+import Telemetry
 import Traffic
 
 /// An opaque connection to another node: a CONNECT stream on a mesh connection that requests share (HBONE, as ztunnel
@@ -23,6 +24,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   private(set) var wasCutOff = false
   /// A policy of the workload has refused this caller.
   private(set) var wasDenied: Bool = false
+  /// Why the tunnel has failed, or would if its time were over now; nil while the node has not been reached.
+  private(set) var cause: CallCause?
   let addressText: String
 
   init(_ head: RequestHead, to address: SocketAddress, for observer: any TCPConnectObserver) {
@@ -42,6 +45,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   // MARK: What the stream tells
 
   func upstreamConnected(_ upstream: any Upstream) {
+    cause = .connectTimeout
     upstream.begin(&head, for: self)
     upstream.flush()
   }
@@ -58,8 +62,10 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
       upstream = nil
       failure = ECONNREFUSED
       wasDenied = head.status == 401 || head.status == 403
+      cause = CauseField.read(head.headers) ?? (wasDenied ? .refusedByMesh : .connect)
       return waiting?.connectFailed(.refused) ?? ()
     }
+    cause = nil
     waiting?.connected(self)
   }
 
@@ -81,6 +87,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func upstreamFailed(_ failure: UpstreamFailure) {
     upstream = nil
     self.failure = ECONNRESET
+    cause = failure.callCause(isToNode: true)
     wasCutOff = failure.reason == .notProcessed || failure.reason == .closed || failure.reason == .reset
     if let waiting = connecting {
       connecting = nil

@@ -1,6 +1,7 @@
 import HTTP2
 import HTTPCodec
 import Networking
+import Telemetry
 import Traffic
 
 /// The endpoint's side of one try: an HTTP/1 connection that carries one request at a time, or a stream of an HTTP/2
@@ -120,10 +121,24 @@ struct UpstreamFailure: Equatable {
     case .connect(.unreachable): "delayed_connect_error:_No_route_to_host"
     case .connect(.outOfFiles): "Too_many_open_files"
     case .connect(.tls(_, let why)): "TLS_error:_\(why.replacing(" ", with: "_"))"
+    case .connect(.noLocalPort): "Cannot_assign_requested_address"
     case .connect(.dns): "dns_resolution_failure"
     case .connect(.notGranted(let right)): "needs_\(right)"
     case .malformed(let error): error.reason.rawValue
     case .notProcessed, .closed, .reset: cause.map { Interruption($0, at: .server).token } ?? ""
+    }
+  }
+
+  /// - Parameter isToNode: the attempt went to the mesh port of another node.
+  func callCause(isToNode: Bool) -> CallCause {
+    switch reason {
+    case .connect(let failure): failure.cause(isToNode: isToNode)
+    case .malformed: .invalidResponse
+    case _ where isNodeLost: .nodeLost
+    case .notProcessed: cause == nil ? .endedByNode : .reset
+    case _ where cause?.isOwn == true: .endedByNode
+    case .closed: .closed
+    case .reset: .reset
     }
   }
 

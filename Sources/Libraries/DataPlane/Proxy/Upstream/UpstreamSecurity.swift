@@ -104,7 +104,8 @@ extension UpstreamConnector {
       let source = origin.network == nil ? origin.source(for: address) : nil
       return try Socket.connect(to: address, from: source ?? state.clientAddresses.source(for: address))
     } catch {
-      throw error.code == EXDEV ? .notGranted("socketRoots") : ProxyError.ConnectFailure(errno: error.code)
+      if error.code == EXDEV { throw .notGranted("socketRoots") }
+      throw ProxyError.ConnectFailure(errno: error.code, isIPv6: address.ip?.unmapped.bytes.count == 16)
     }
   }
 

@@ -47,6 +47,8 @@ public struct PastRequest: Hashable, Sendable, Codable {
   /// Envoy's response code details.
   public var details = ""
   public var transportFailure = ""
+  /// Set where the proxy knows more than the flags say.
+  public var cause: CallCause?
   public var tlsFault: TLSFault?
   /// The latest attempt that failed had lost the whole connection to its endpoint's node.
   public var isNodeLost: Bool?
@@ -120,11 +122,19 @@ extension PastRequest {
   /// When it ended, as `began`.
   public var ended: UInt64 { began &+ duration }
 
+  /// Earlier versions tell the cause by the other fields.
+  public var result: CallResult {
+    let ofTLS = tlsFault?.cause ?? (transportFailure.hasPrefix("TLS_error:") ? .otherTLS : nil)
+    let told = has("UF") ? ofTLS : has("UC", "UR") && isNodeLost == true ? .nodeLost : nil
+    return CallResult(
+      `protocol` == "tcp" ? .connectionEnded : .request, status: status, grpcStatus: grpcStatus,
+      flags: ResponseFlags(shortNames: flags), cause: cause ?? told)
+  }
+
   /// Calls that have not succeeded, and those that were answered with the caller's own error.
   public var hasFailed: Bool {
-    let isOpaque = `protocol` == "tcp"
-    return CallOutcome(status: status, grpcStatus: grpcStatus, flags: ResponseFlags(shortNames: flags), isOpaque: isOpaque)
-      != .succeeded || !isOpaque && (status >= 400 || (grpcStatus ?? 0) != 0)
+    let result = result
+    return result.answer == .failure || result.answer == .rejection
   }
 
   /// One of these response flags stands for how it ended.

@@ -11,7 +11,6 @@ public struct CallFlow: Sendable {
   /// In 15 minutes.
   public private(set) var requests: UInt64 = 0
   public private(set) var failures: UInt64 = 0
-  public private(set) var usual = DurationCounts()
   /// When it began to fail, in milliseconds since 1970, if it does.
   public private(set) var failingSince: UInt64?
   public private(set) var fault: CallFault?
@@ -27,7 +26,6 @@ public struct CallFlow: Sendable {
     minuteRate = Double(call.minute.requests) / (Double(CallSeriesSteps.minute) * CallSeriesSteps.seconds + elapsed)
     requests = call.requests
     failures = call.failures
-    usual = call.usual
     fault = call.fault
     failingSince = call.stepsFailing.map { steps in
       let (now, _) = CallSeriesSteps.step(at: milliseconds)
@@ -42,7 +40,6 @@ public struct CallFlow: Sendable {
     minuteRate += other.minuteRate
     requests &+= other.requests
     failures &+= other.failures
-    usual.add(other.usual)
     if let since = other.failingSince, since < failingSince ?? .max { failingSince = since }
     // Keeps the fault of the call that fails most often.
     if let fault = other.fault, self.fault == nil || other.minute.failures > minute.failures / 2 { self.fault = fault }
@@ -59,40 +56,21 @@ public struct CallFlow: Sendable {
   public var p50: Double? { numbers.durations.percentile(0.5) }
   public var p99: Double? { numbers.durations.percentile(0.99) }
 
-  // MARK: Judged
-
-  public var level: HealthLevel { hadResets ? .atRisk : isFailing ? .failing : isSlow || isOftenAbandoned ? .atRisk : .usual }
-
-  /// A failover resets all sessions at once. Those that have replaced them stay open, and so are no calls that could outweigh that.
-  var hadResets: Bool { fault?.status == 0 && fault?.outcome.failure == .reset && latest.failures == 0 && isFailing }
-
-  /// By what is shown, or where that is next to nothing, by 15 minutes: a single failure of a quiet service is none.
-  var isFailing: Bool {
-    fails(fault?.outcome == .abandoned ? HealthRules.abandonedShareOfError : HealthRules.failedShareMin)
-  }
-
-  var isOftenAbandoned: Bool { fault?.outcome == .abandoned && fails(HealthRules.abandonedShareMin) }
-
-  /// Its responses have taken as long as a request that hangs, as those of long polls do.
-  var answersLate: Bool {
-    let bound = Double(CallOutcome.unansweredAfterSeconds * 1000)
-    return usual.count(above: bound) > 0 || minute.durations.count(above: bound) > minute.failures
-  }
-
-  private func fails(_ share: Double) -> Bool {
-    guard failingSince != nil else { return false }
-    let isEnough = isBusy || minute.requests >= HealthRules.requestsMin
-    let (requests, failures) = isEnough ? (numbers.requests, numbers.failures) : (requests, failures)
-    return failures >= HealthRules.failuresMin && Double(failures) >= share * Double(requests)
-  }
-
-  /// A tenth of the requests take far longer than nearly all did before.
-  var isSlow: Bool {
-    let numbers = numbers
-    guard numbers.requests >= HealthRules.requestsMin, let now = numbers.durations.percentile(0.9),
-      let before = usual.percentile(0.99)
-    else { return false }
-    return now >= before * HealthRules.slownessFactor && now - before >= HealthRules.slownessMillisecondsMin
+  /// The sums in place of a breakdown that is missing.
+  func rows(of source: CallSource) -> [CallBreakdown.Row] {
+    guard let fault else { return [] }
+    let sums = [CallNumbers(), latest, minute, CallNumbers(requests: requests, failures: failures)]
+    return zip([0, CallSeriesSteps.minute, CallBreakdown.Row.minute], zip(sums, sums.dropFirst())).flatMap { period, sums in
+      let (part, whole) = sums
+      let rest = CallNumbers(
+        requests: whole.requests - min(whole.requests, part.requests),
+        failures: whole.failures - min(whole.failures, part.failures))
+      return rest.results(failingBy: fault, isOpaque: minute.durations.total == 0).map { result, durations in
+        var row = CallBreakdown.Row(source: source, result: result)
+        row.periods[period] = durations
+        return row
+      }
+    }
   }
 }
 
@@ -107,14 +85,10 @@ enum HealthRules {
   static let requestsMin: UInt64 = 20
   static let failuresMin: UInt64 = 3
   static let failedShareMin = 0.02
-  /// Some callers of long polls and of slow pages always leave, so it is only a warning until nearly all do.
-  static let abandonedShareMin: Double = 0.05
-  static let abandonedShareOfError: Double = 0.9
+  /// Nobody waits for less.
+  static let quickMilliseconds: Double = 100
   /// Refusals are a problem for so long after the last one, which is known up to a step late.
   static let refusalMilliseconds: UInt64 = 40_000
-  static let slownessFactor = 5.0
-  /// Nobody waits for less.
-  static let slownessMillisecondsMin = 100.0
 }
 
 /// Calls of the whole mesh.

@@ -59,6 +59,7 @@ extension MeshGraph {
           if call.protection == .none || call.called.kind == .outside && call.protection == .unknown {
             lines[line].isOpen = true
           }
+          if call.isTLS != true { lines[line].isTLS = false }
           let version = services[pair.y].versions.firstIndex { $0.name == call.version }
           return Slot(line: line, version: version.map { versionStarts[pair.y] + $0 })
         }

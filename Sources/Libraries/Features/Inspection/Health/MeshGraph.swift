@@ -29,6 +29,8 @@ public struct MeshGraph: Sendable {
     public var flow = CallFlow()
     /// Some of it travels in the clear.
     public internal(set) var isOpen = false
+    /// All of it goes to a server outside the mesh, by TLS that the proxy has begun.
+    public internal(set) var isTLS: Bool = true
   }
 
   /// By namespace and name.
@@ -66,10 +68,7 @@ public struct MeshGraph: Sendable {
   public var shape: UInt32 { layout.shape }
 
   /// - Parameter id: `namespace/name`
-  public func index(of id: String) -> Int? {
-    guard let slash = id.firstIndex(of: "/") else { return nil }
-    return layout.places[CallParty(.service, namespace: String(id[..<slash]), name: String(id[id.index(after: slash)...]))]
-  }
+  public func index(of id: String) -> Int? { layout.places[CallParty(id: id)] }
 
   /// Percent of a service's requests by version, in the order of its versions. Without requests, the percent of its endpoints.
   public func shares(of service: Int) -> [Double] {

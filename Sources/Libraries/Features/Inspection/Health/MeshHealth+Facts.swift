@@ -80,6 +80,7 @@ extension MeshHealth {
       public var problem: Problem
       /// In milliseconds, where it is known how long it has lasted.
       public var age: UInt64?
+      public var isReportedByNode: Bool = false
 
       public init(_ problem: Problem, at nodes: [String], age: UInt64? = nil) {
         self.age = age
@@ -116,8 +117,19 @@ extension MeshHealth {
     public var absentServices: [String: String] = [:]
     /// The namespaces of the services that `discoverySelectors` leave out, by host.
     public var undiscoveredHosts: [String: String] = [:]
-    /// The ids of the services that leave requests without a response.
-    public var unanswering: Set<String> = []
+    public var breakdown: CallBreakdown = .init()
+    /// By the id of a service, its replicas that fail their health checks, as `api-3 on n2`.
+    public var unhealthyReplicas: [String: [String]] = [:]
+    /// The same for those that have failed them repeatedly, whatever they do now.
+    public var flappingReplicas: [String: [String]] = [:]
+    /// The nodes of the services that lack some of their endpoints, by id.
+    public var hosts: [String: [String]] = [:]
+    /// The ids of the services whose workloads have all just begun.
+    public var youngServices: Set<String> = []
+    /// The selectors of the Services that have no endpoint, by id.
+    public var emptySelectors: [String: String] = [:]
+    /// The latest release of each service, if that was promoted.
+    public var promotions: [String: (version: String, time: UInt64)] = [:]
     /// Of the trial that runs, in milliseconds since 1970.
     public var trialBegan: UInt64?
     public var refusals: [RecentRefusal] = []

@@ -9,34 +9,30 @@ public struct MeshHealth: Sendable {
   public private(set) var lines: [HealthLevel]
   public private(set) var problems: [MeshProblem] = []
 
-  /// From here on, people are told that all requests fail.
-  private static let allShare: Double = 0.95
-
   private let graph: MeshGraph
   private let facts: Facts
+  private let calls: CallProblems
   /// The ids of the services that are already reported as gone.
   private var absent: Set<String> = []
 
   public init(_ graph: MeshGraph, _ facts: Facts) {
     self.graph = graph
     self.facts = facts
-    lines = graph.lines.map(\.flow.level)
+    lines = graph.lines.map { _ in .usual }
+    calls = CallProblems(graph, facts)
     services = graph.services.map { _ in .usual }
     judgeNodes()
     judgeGateways()
+    let leading = problems.count
     judgeDestinations()
     judgeEndpoints()
-    let causes = problems.count
+    judgeReplicas()
+    judgeRefusals()
     judgeCalls()
-    markFailingGateways()
-    judgePastResets()
-    judgeSlowServices()
-    judgeRefusals(insertingAt: causes)
     judgeStoppedWorkloads()
     judgeGuards()
-    markFailingCallers()
     suspectTrial()
-    problems = problems.folded()
+    problems = problems.folded(leading: leading)
   }
 
   private mutating func say(
@@ -53,7 +49,7 @@ public struct MeshHealth: Sendable {
     problems.append(problem)
   }
 
-  private static func link(_ view: String, _ name: String, _ value: String) -> String {
+  static func link(_ view: String, _ name: String, _ value: String) -> String {
     "\(view)?\(name)=\(PercentEscape.encoded(value))"
   }
 
@@ -91,6 +87,7 @@ public struct MeshHealth: Sendable {
       say(host.problem.code, host.problem.severity >= .error ? .failing : .atRisk, since: since, host.problem.text, link) {
         $0.nodes = host.nodes
         $0.remedy = host.problem.remedy
+        $0.isReportedByNode = host.isReportedByNode
       }
     }
     for node in facts.nodes {
@@ -98,6 +95,7 @@ public struct MeshHealth: Sendable {
       say(.nodeDown, .atRisk, "The numbers of node \(node.name) are missing: \(silence)", Self.link("nodes", "node", node.name))
       {
         $0.nodes = [node.name]
+        $0.isSilence = true
         $0.remedy = "run mesh-node check on a control node, and on \(node.name)"
       }
     }
@@ -142,12 +140,6 @@ public struct MeshHealth: Sendable {
   /// In the last 15 minutes.
   private func isCalled(_ service: Int) -> Bool { !graph.services[service].callers.isEmpty }
 
-  /// The node whose address or name a party outside the mesh has.
-  private func node(called name: String) -> String? {
-    let label = String(name.prefix { $0 != "." })
-    return facts.addresses[name] ?? (facts.addresses.values.contains(label) ? label : nil)
-  }
-
   // MARK: Services
 
   private mutating func judgeDestinations() {
@@ -177,11 +169,14 @@ public struct MeshHealth: Sendable {
     let text = "\(Self.short(id)) has no workload any more"
     let hosts = facts.stoppedServices.filter { $0.value.contains(id) }.keys.sorted()
     let nodes = hosts.isEmpty ? stoppedNodes : hosts
+    let findings = calls.diagnosis.findings
+    let lost = Set(findings.indices.filter { findings[$0].result.reason == .missingDestination && service == nil })
     say(.noEndpoint, .failing, text, Self.link("services", "name", id), service: service) {
       $0.nodes = nodes
       $0.remedy = hosts.isEmpty ? "start it again" : "start it again on \(Self.list(hosts))"
       // Calls may have failed while its last workload was leaving.
       $0.dependents = [id]
+      $0.explainedFindings = lost
     }
   }
 
@@ -198,13 +193,21 @@ public struct MeshHealth: Sendable {
       let flow = service.flow
       // A service without endpoints has not started yet, is drained or was removed. That matters only while its calls fail.
       guard service.endpoints > 0 || isCalled(index) && flow.numbers.failures > 0 else { continue }
-      // A caller without endpoints is a client that nobody can call.
-      if service.callers.isEmpty, !service.calls.isEmpty { continue }
+      let party = service.party
+      // A caller without endpoints is a client that nobody can call, and a short job ends before it listens.
+      if service.callers.isEmpty, !service.calls.isEmpty || facts.youngServices.contains(party.id) { continue }
+      let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.change)
+      let since = change.map { ", since revision \($0.revision)" } ?? ""
+      let selector = facts.emptySelectors[party.id].map { ": its selector \($0) matches no workload" }
+      let advice =
+        selector == nil ? "start a workload, or repair its health check" : "correct the selector, or start such a workload"
+      let remedy = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node undrain \($0)" }
       say(
         .noEndpoint, isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
-        "\(service.party.name) has no healthy endpoint", Self.link("service", "name", service.party.id), service: index
-      ) { [drained = facts.drainedHosts[service.party.id]?.first] in
-        if let drained { $0.remedy = "its node is drained: mesh-node undrain \(drained)" }
+        "\(party.name) has no healthy endpoint\(since)\(selector ?? "")", Self.link("service", "name", party.id), service: index
+      ) { [hosts = facts.hosts[party.id] ?? []] in
+        $0.remedy = remedy ?? "\(advice); see \(Self.describing(party))"
+        $0.hosts = hosts
       }
     }
     for (endpoint, nodes) in facts.ejected.sorted(by: { ($0.key.service, $0.key.address) < ($1.key.service, $1.key.address) }) {
@@ -216,11 +219,31 @@ public struct MeshHealth: Sendable {
     }
   }
 
+  private static func describing(_ party: CallParty) -> String {
+    "mesh-node describe service \(party.name)\(party.namespaceOption)"
+  }
+
+  private mutating func judgeReplicas() {
+    for id in Set(facts.unhealthyReplicas.keys).union(facts.flappingReplicas.keys).sorted() {
+      guard let index = graph.index(of: id), graph.services[index].endpointsUp > 0, isCalled(index) else { continue }
+      let service = graph.services[index]
+      let lost = facts.unhealthyReplicas[id] ?? []
+      let flapping = facts.flappingReplicas[id] ?? []
+      let text =
+        lost.count > flapping.count
+        ? "\(service.party.name) has lost \(lost.count) of \(service.endpoints) replicas: the health check fails for \(Self.list(lost.sorted()))"
+        : "\(service.party.name) keeps losing replicas: \(Self.list(flapping)) failed the health check several times in two minutes"
+      say(.replicaUnhealthy, .atRisk, text, Self.link("service", "name", id), service: index) {
+        $0.remedy = "see \(Self.describing(service.party))"
+      }
+    }
+  }
+
   /// A call to the address of a workload that has gone looks like one to a server outside the mesh.
   private mutating func judgeStoppedWorkloads() {
     for (node, stopped) in facts.stoppedServices.sorted(by: { $0.key < $1.key }) where !stopped.isEmpty {
-      let failing = problems.filter { $0.nodes == [node] && [.connect, .reset, .closed].contains($0.failure) }
-      let called = failing.compactMap { $0.service.flatMap(graph.index) }
+      let failing = problems.filter { $0.nodes == [node] && $0.failure?.isOutOfReach == true }
+      let called = failing.compactMap { $0.service.flatMap(graph.index) }.filter { graph.services[$0].party.kind == .outside }
       let callers = called.flatMap { graph.services[$0].callers }.filter { lines[$0] == .failing }
         .map { graph.services[graph.lines[$0].from].party.name }
       guard !callers.isEmpty else { continue }
@@ -236,126 +259,46 @@ public struct MeshHealth: Sendable {
   // MARK: Calls
 
   private mutating func judgeCalls() {
-    let failing = graph.services.indices.filter { service in
-      graph.services[service].callers.contains { lines[$0] == .failing }
+    problems += calls.diagnosis.shared.map(calls.problem)
+    for (index, finding) in calls.diagnosis.findings.enumerated() {
+      guard let service = graph.index(of: finding.service.id) else { continue }
+      // The called node has the problem, since it knows the policy.
+      guard finding.symptom != .refusal else {
+        guard let told = problems.firstIndex(where: { $0.refusal != nil && $0.service == finding.service.id }) else { continue }
+        problems[told].explainedFindings.formUnion(calls.consequences(of: index))
+        continue
+      }
+      guard !judgeAsMissingName(finding, at: service) else { continue }
+      services[service] = max(services[service], finding.level)
+      for line in calls.lines(of: finding) { lines[line] = max(lines[line], finding.level) }
+      problems.append(calls.problem(of: index))
     }
-    let causes = failing.filter { service in !graph.services[service].calls.contains { lines[$0] == .failing } }
-    for service in causes + failing.filter({ !causes.contains($0) }) { judgeFailures(of: service) }
-  }
-
-  /// Nobody calls a gateway, so its row shows the requests that it sends. Their services have the problem.
-  private mutating func markFailingGateways() {
-    for (index, service) in graph.services.enumerated() where service.party.kind == .gateway && !service.calls.isEmpty {
-      if service.flow.level == .failing, service.flow.numbers.failedShare >= Self.allShare { services[index] = .failing }
-    }
-  }
-
-  private mutating func judgePastResets() {
-    for service in graph.services.indices where services[service] == .usual {
-      let party = graph.services[service].party
-      let resets = graph.services[service].callers.map { graph.lines[$0].flow }.filter(\.hadResets).map(\.failures).reduce(0, +)
-      guard resets > 0 else { continue }
-      say(
-        .serviceFailing, .atRisk, "\(resets) connections to \(party.name) were reset lately, and none in the last seconds",
-        Self.link("service", "name", party.id), service: service
-      ) { $0.remedy = "unless it has restarted or failed over, read its log" }
-    }
-  }
-
-  private mutating func judgeSlowServices() {
-    for service in graph.services.indices where services[service] == .usual {
-      let party = graph.services[service].party
-      guard let (cause, remedy) = slowness(of: graph.services[service]) else { continue }
-      say(.serviceSlow, .atRisk, "\(party.name) is slow: \(cause)", Self.link("service", "name", party.id), service: service) {
-        $0.remedy = remedy ?? $0.remedy
+    // Nobody calls a gateway, so its row shows the requests that it sends.
+    for (index, service) in graph.services.enumerated() where service.party.kind == .gateway {
+      if service.flow.numbers.failedShare > 0.5, service.calls.contains(where: { lines[$0] == .failing }) {
+        services[index] = .failing
       }
     }
   }
 
-  private func slowness(of service: MeshGraph.Service) -> (cause: String, remedy: String?)? {
-    let repair = "unless they are long polls, repair the application, and give its route a timeout"
-    if !facts.unanswering.isEmpty, facts.unanswering.contains(service.party.id), !service.flow.answersLate {
-      let cause = "requests have had no response for \(CallOutcome.unansweredAfterSeconds) s"
-      return (cause, "test the way to its nodes with mesh-node check; if that works: \(repair)")
-    }
-    let slow = service.callers.filter { lines[$0] == .atRisk }
-    guard !slow.isEmpty else { return nil }
-    let flow = slow.reduce(into: CallFlow()) { $0.add(graph.lines[$1].flow) }
-    if flow.isOftenAbandoned { return ("callers give up on \(Self.percent(flow.numbers.failedShare)) of its requests", repair) }
-    let before = flow.usual.percentile(0.99).map { ", usually \(Self.time($0))" } ?? ""
-    return ("p99 is \(Self.time(flow.p99 ?? 0))\(before)", nil)
-  }
-
-  private mutating func judgeFailures(of service: Int) {
-    services[service] = .failing
-    let party = graph.services[service].party
-    if let cause = problems.firstIndex(where: { $0.service == party.id }) {
-      // The problem that was already found for the service is the reason why it fails.
-      problems[cause].level = .failing
-      return
-    }
-    let failing = graph.services[service].callers.filter { lines[$0] == .failing }.map { graph.lines[$0] }
-    let flow = failing.reduce(into: CallFlow()) { $0.add($1.flow) }
-    if areRefusals(flow, at: service) { return }
-    // The problem of the route is told under the name of its destination.
-    if flow.fault?.outcome.failure == .missingDestination, !facts.missing.isEmpty { return }
-    let callers = failing.map { graph.services[$0.from].party }
-    if flow.fault?.outcome.failure == .dns, party.kind == .outside {
-      let meant = Self.services(called: party.name, by: callers)
-      if let id = meant.first(where: facts.absentServices.values.contains) { return sayAbsent(id, calledAs: service) }
-      // Calls to a port that the service lacks fail in the same way, and go on failing.
-      let isBack = meant.compactMap(graph.index).contains { graph.services[$0].party.kind == .service }
-      if isBack, flow.latest.failures == 0 { return }
-    }
-    let change = change(before: flow, from: callers, to: party)
-    let after = change.map { ", since revision \($0.revision)" } ?? ""
-    let words = flow.fault?.words
-    // The members of a cluster go on calling a lost one by its address, while their other connections work.
-    let lost = flow.fault?.outcome.failure?.isOutOfReach == true ? facts.deadHosts[party.id] ?? [] : []
-    let hosts = party.kind == .outside ? [node(called: party.name)].compactMap(\.self) : lost
-    say(
-      .serviceFailing, .failing, since: flow.failingSince,
-      "\(party.name) fails \(Self.percent(flow.numbers.failedShare)) of its requests\(after): \(words?.cause ?? "see its latest failures")",
-      change.map { "config?revision=\($0.revision)" } ?? Self.link("service", "name", party.id), service: service
-    ) {
-      $0.failure = flow.fault?.outcome.failure
-      $0.remedy = words?.remedy
-      $0.nodes = hosts
-    }
-  }
-
-  /// A service that calls a failing service mostly fails because of that one.
-  private mutating func markFailingCallers() {
-    for index in problems.indices where problems[index].level == .failing {
-      guard let service = problems[index].service.flatMap(graph.index) else { continue }
-      for line in graph.services[service].callers where lines[line] == .failing {
-        let caller = graph.services[graph.lines[line].from]
-        if caller.endpointsUp > 0, caller.party != graph.services[service].party {
-          problems[index].dependents.insert(caller.party.id)
-        }
+  /// The name of a service without workloads is looked up outside the mesh. True if that service is back.
+  private mutating func judgeAsMissingName(_ finding: CallFinding, at service: Int) -> Bool {
+    guard finding.result.reason == .dns, finding.service.kind == .outside else { return false }
+    let meant = Self.services(called: finding.service.name, by: finding.badRows.map(\.source.caller))
+    if let id = meant.first(where: facts.absentServices.values.contains) {
+      sayAbsent(id, calledAs: service)
+      if let told = problems.firstIndex(where: { $0.code == .noEndpoint && $0.dependents.contains(id) }) {
+        problems[told].dependents.insert(finding.service.id)
       }
+      return false
     }
-  }
-
-  /// Callers' nodes count some refusals as failures of the service, which has never seen these calls.
-  private func areRefusals(_ flow: CallFlow, at service: Int) -> Bool {
-    let reasons: [RefusedCall.Reason] = flow.fault?.status == 0 ? [.denied, .noRoute] : [.registryOnly, .filterFailed]
-    let refused = facts.refusals.filter { reasons.contains($0.call.reason) && index(of: $0.call.service) == service }
-    return refused.reduce(0) { $0 &+ $1.lastMinute } > flow.minute.failures / 2
+    // Calls to a port that the service lacks fail in the same way, and go on failing.
+    return graph.services[service].flow.latest.failures == 0
+      && meant.compactMap(graph.index).contains { graph.services[$0].party.kind == .service }
   }
 
   private func index(of party: RefusedCall.Party) -> Int? {
     graph.index(of: party.isInMesh ? party.id : "outside/\(party.name)")
-  }
-
-  /// The change with which the failures may have begun. Their start is known only to a step of 10 s.
-  private func change(before flow: CallFlow, from callers: [CallParty], to called: CallParty) -> Facts.Change? {
-    guard let moment = flow.failingSince else { return nil }
-    let latest = facts.changes.last { change in
-      (moment - min(moment, 10_000)...moment + 10_000).contains(change.time) && callers.contains { change.concerns($0, called) }
-    }
-    // A change within that step may as well have ended them. The latest numbers cover at most 15 s.
-    return latest.flatMap { $0.time <= moment || facts.now >= $0.time + 15_000 && flow.latest.failures > 0 ? $0 : nil }
   }
 
   private mutating func suspectTrial() {
@@ -367,25 +310,12 @@ public struct MeshHealth: Sendable {
     }
   }
 
-  /// Not finer than somebody wants to read, so that the sentence stays while numbers move.
-  private static func percent(_ share: Double) -> String {
-    if share >= allShare { return "all" }
-    return share < 0.1 ? "some" : "about \(Int((share * 10).rounded()) * 10) %"
-  }
-
-  private static func time(_ milliseconds: Double) -> String {
-    milliseconds >= 1000
-      ? "\(Int(milliseconds / 100) / 10).\(Int(milliseconds / 100) % 10) s" : "\(max(1, Int(milliseconds.rounded()))) ms"
-  }
-
   // MARK: Refusals
 
-  /// - Parameter place: among the problems. Refusals stand before failing calls, which they often cause.
-  private mutating func judgeRefusals(insertingAt place: Int) {
+  private mutating func judgeRefusals() {
     let refusals = facts.refusals.filter { $0.lastMinute > 0 && $0.sinceLast <= HealthRules.refusalMilliseconds }
       .filter { !judgeAsEffectOfStop($0) }
     let findings = RefusalFinding.all(in: refusals)
-    let first = problems.count
     for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
       let service = index(of: finding.service)
       say(
@@ -393,16 +323,13 @@ public struct MeshHealth: Sendable {
         service.map { Self.link("service", "name", graph.services[$0].party.id) } ?? "map", service: service
       ) {
         $0.refusal = finding.reason
+        $0.weight = finding.refusals.reduce(0) { $0 &+ $1.lastMinute }
         $0.remedy = finding.remedy
       }
     }
     if let level = findings.dropFirst(InspectionLimits.refusalProblemsMax).first?.level {
       say(.callsRefused, level, "The mesh refuses further calls; mesh-node top lists them", "map")
     }
-    let grave = first..<(first + problems[first...].count { $0.level == .failing })
-    let moved = Array(problems[grave])
-    problems.removeSubrange(grave)
-    problems.insert(contentsOf: moved, at: place)
     for refusal in refusals {
       guard let service = index(of: refusal.call.service) else { continue }
       let level = RefusalFinding.level(of: refusal)

@@ -18,8 +18,23 @@ public struct MeshProblem: Sendable, Hashable {
   public var nodes: [String] = []
   /// The problems that follow from it.
   public var consequences: [MeshProblem] = []
+  /// The replicas to which it is confined, as `namespace/name@node`.
+  public var workloads: [String] = []
+  public var networkLink: NodeLink?
+  public var isReportedByNode: Bool = false
 
-  var failure: CallOutcome.Failure?
+  /// Indices into the findings of the `Diagnosis`: the one that it tells, and those that follow from it.
+  var finding: Int?
+  var explainedFindings: Set<Int> = []
+  /// The calls that it has cost in the last minute.
+  var weight: UInt64 = 0
+  /// The nodes of a service that has no healthy endpoint.
+  var hosts: [String] = []
+  /// It is confined to a route, a path or a caller.
+  var isOfSomeRequests: Bool = false
+  /// A node that lives has not answered.
+  var isSilence: Bool = false
+  var failure: CallCause?
   var refusal: RefusedCall.Reason?
   /// The services whose problems follow from it.
   var dependents: Set<String> = []
@@ -33,7 +48,19 @@ public struct MeshProblem: Sendable, Hashable {
     if let service = other.service, dependents.contains(service), other.code == .serviceFailing || other.code == .noEndpoint {
       return true
     }
+    let isAtSameService = service != nil && service == other.service
     switch code {
+    // Outlier detection ejects healthy replicas for requests that fail on all of them.
+    case .serviceFailing:
+      return isOfSomeRequests && isAtSameService && (other.code == .endpointEjected || other.failure == .noEndpoint)
+    case .endpointEjected where other.isOfSomeRequests: return false
+    case .noEndpoint, .endpointEjected: return isAtSameService && (other.finding != nil || other.code == .replicaUnhealthy)
+    case .replicaUnhealthy: return isAtSameService && other.failure?.isOutOfReach == true
+    case .missingDestination: return other.failure == .missingDestination
+    case .networkFailing:
+      let isAtAnEnd = isAtSameNode || networkLink.map { other.nodes.contains($0.from) } == true
+      return isAtAnEnd && (other.isSilence || [.gossipFailure, .nodeLagging].contains(other.code))
+    case .nodeDown where isSilence: return false
     case .notAMember: return [.noQuorum, .nodeDown, .gossipFailure, .certificateInvalid].contains(other.code) || isOutOfReach
     case .nodeRefused:
       return isAtSameNode && (isOutOfReach || [.nodeDown, .clockSkew, .gatewayClosed].contains(other.code))
@@ -47,15 +74,16 @@ public struct MeshProblem: Sendable, Hashable {
     case .outOfFiles: return isOutOfReach || other.code == .serviceFailing || isAtSameNode && other.code == .hostSetup
     case .shortOfMemory: return other.code == .serviceFailing
     case .proxyStalled: return isOutOfReach || [.serviceFailing, .serviceSlow].contains(other.code)
-    case .nodeUnreachable: return isOutOfReach
-    case .tlsFiles: return other.failure == .connect
-    case .siteLink: return other.service?.contains("@") == true
+    case .nodeUnreachable:
+      return isOutOfReach && !Set(nodes).isDisjoint(with: other.nodes + other.hosts) || other.failure == .connect
+    case .tlsFiles: return other.failure?.isOfConnecting == true
+    case .siteLink: return other.service?.contains("@") == true || other.networkLink?.to.contains(".") == true
     case .compilerFailure: return other.refusal == .denied || other.refusal == .filterFailed
     case .keySetFetch: return other.refusal == .invalidToken
     case .moduleLoad: return other.code == .filterFailure || other.refusal == .filterFailed
     case .filterFailure: return other.refusal == .filterFailed
     case .loginFailure:
-      return [.filterFailed, .filterDenied].contains(other.refusal) || [.status(500), .status(503)].contains(other.failure)
+      return [.filterFailed, .filterDenied].contains(other.refusal) || other.failure == .application
     case .certificateOrder: return other.code == .certificateInvalid
     case .credentialsMissing: return isAtSameNode && [.tlsFiles, .certificateInvalid].contains(other.code)
     case .gossipFailure: return other.code == .gossipFailure
@@ -64,21 +92,29 @@ public struct MeshProblem: Sendable, Hashable {
   }
 }
 
-extension CallOutcome.Failure {
-  var isOutOfReach: Bool { [.connect, .noEndpoint, .reset, .closed].contains(self) }
+extension CallCause {
+  var isOutOfReach: Bool { isOfConnecting || [.noEndpoint, .reset, .closed, .nodeLost].contains(self) }
 }
 
 extension [MeshProblem] {
-  /// One problem for each cause, with its consequences under it. Errors come first.
-  func folded() -> [MeshProblem] {
+  /// One problem for each cause, with its consequences under it. Errors come first, and among them what costs most calls.
+  ///
+  /// - Parameter leading: so many problems are of the nodes themselves, and keep their order before the others.
+  func folded(leading: Int) -> [MeshProblem] {
     var causes: [Int: Int] = [:]
     func root(of index: Int) -> Int { causes[index].map(root) ?? index }
     // A mesh may have thousands of these, which explain only what depends on them.
-    let candidates = indices.filter {
+    let general = indices.filter {
       ![.noEndpoint, .serviceFailing, .serviceSlow].contains(self[$0].code) || !self[$0].dependents.isEmpty
     }
+    let ofServices = Dictionary(grouping: indices.filter { self[$0].service != nil }) { self[$0].service }
+    let diagnosed = Dictionary(indices.flatMap { index in self[index].explainedFindings.map { ($0, index) } }) { first, _ in
+      first
+    }
     for index in indices {
-      causes[index] = candidates.first { self[$0].explains(self[index]) && root(of: $0) != index }
+      let known = self[index].finding.flatMap { diagnosed[$0] }.map { [$0] } ?? []
+      let guessed = ((ofServices[self[index].service] ?? []) + general).filter { self[$0].explains(self[index]) }
+      causes[index] = (known + guessed).first { root(of: $0) != index }
     }
     var all = self
     for index in indices where causes[index] != nil {
@@ -88,8 +124,11 @@ extension [MeshProblem] {
       if self[cause].code == .maintenance, consequence.code != .noEndpoint { consequence.level = .atRisk }
       all[cause].consequences.append(consequence)
       all[cause].level = Swift.max(all[cause].level, consequence.level)
+      all[cause].weight = Swift.max(all[cause].weight, consequence.weight)
     }
-    let roots = indices.filter { causes[$0] == nil }.map { all[$0] }
-    return roots.filter { $0.level == .failing } + roots.filter { $0.level != .failing }
+    func rank(_ index: Int) -> (HealthLevel, UInt64, Int) {
+      (all[index].level, index < leading ? .max : all[index].weight, -index)
+    }
+    return indices.filter { causes[$0] == nil }.sorted { rank($0) > rank($1) }.map { all[$0] }
   }
 }

@@ -10,6 +10,7 @@ extension Release {
     writer.map(callers) { $0.varint($1) }
     writer.varint(isReverted ? UInt64(1) : UInt64(0))
     judges.regressions.encode(to: &writer)
+    for peers in [judges.peers, judges.latestPeers] { peers.encode(to: &writer) }
     return writer.bytes
   }
 
@@ -37,7 +38,9 @@ extension Release {
       callers[node] = try reader.varint()
     }
     if reader.remaining > 0 { isReverted = try reader.varint() != 0 }
-    if reader.remaining > 0 { judges.regressions = try RegressionJudges(from: &reader) }
+    if reader.remaining > 0 { judges.regressions = try RegressionJudges(from: &reader, failures: judges.failures) }
+    if reader.remaining > 0 { judges.peers = try ReleasePeers(from: &reader) }
+    if reader.remaining > 0 { judges.latestPeers = try ReleasePeers(from: &reader) }
   }
 }
 

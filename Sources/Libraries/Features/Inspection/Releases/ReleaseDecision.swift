@@ -14,6 +14,11 @@ public struct ReleaseDecision: Sendable {
     /// What the forecast has against a promotion, and against going back.
     public var harmOfPromotion: String?
     public var harmOfRollback: String?
+    /// Those of `top`; they matter only to a promotion.
+    public var errors: [StandingError] = []
+    /// The Service and the candidate's workloads, as errors name them.
+    public var service: String = ""
+    public var candidates: Set<String> = []
     /// By node; the steps after `Release.judged`.
     public var reports: [String: ReleaseReport] = [:]
     /// Members that were asked and have not answered.
@@ -68,7 +73,7 @@ public struct ReleaseDecision: Sendable {
   private mutating func addSteps() {
     let current = CallSeriesSteps.step(at: facts.now).number
     var sums: [UInt64: ReleaseStep] = [:]
-    for (node, report) in facts.reports {
+    for (node, report) in facts.reports.sorted(by: { $0.key < $1.key }) {
       for step in report.steps where step.number > release.judged && step.number < current {
         sums[step.number, default: ReleaseStep(number: step.number)].add(step)
         release.callers[node, default: 0] &+= step.attempts
@@ -109,9 +114,31 @@ public struct ReleaseDecision: Sendable {
       release.message = reason
     } else if let next = plan.weights.first(where: { $0 > release.weight }) {
       raise(to: next)
+    } else if let error = facts.errors.first(where: { concernsCandidate($0) }) {
+      release.message = "the promotion waits for an error in top to end: \(error.text)"
     } else {
-      promote(because: verdict.sentence)
+      promote(because: verdict.sentence + reservations)
     }
+  }
+
+  /// A new error further down may be the candidate's doing, unless it shows in calls by which the versions were compared.
+  private func concernsCandidate(_ error: StandingError) -> Bool {
+    let compared = release.judges.peers.sharedServices.union([facts.service])
+    return !error.workloads.isEmpty && error.workloads.isSubset(of: facts.candidates)
+      || error.follows(release.began, at: [facts.service]) && error.failing.isDisjoint(with: compared)
+  }
+
+  /// What differs too little to hold the release, and what nobody has compared.
+  private var reservations: String {
+    let (old, new) = release.names
+    let sums = release.judges.regressions
+    // The verdict begins with the failures.
+    var text = sums.candidate.withoutFailures.differences("on \(new)", beside: sums.baseline, "on \(old)")
+    for direction in ReleasePeers.Direction.allCases {
+      let names = release.judges.peers.untried(direction)
+      if !names.isEmpty { text += "; only \(old) \(direction == .inbound ? "was called by" : "called") \(Self.list(names))" }
+    }
+    return "\(text); bodies were not compared"
   }
 
   private mutating func promote(because reason: String) {

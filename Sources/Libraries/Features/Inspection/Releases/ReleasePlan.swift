@@ -20,6 +20,9 @@ public struct ReleasePlan: Hashable, Sendable {
     self.interval = interval
   }
 
+  /// A limit of the user's says how slow is too slow.
+  func compares(_ kind: Regression) -> Bool { !kind.isAboutTime || slowAfter == nil }
+
   /// The requests that the canary must have had when it leaves a weight. Without a failure in 3/L of them, its share of failures is
   /// below L with a confidence of 95 % (the rule of three).
   func requestsNeeded(at weight: Int) -> UInt64 {

@@ -6,7 +6,7 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
     public var attempts: UInt32
     public var failed: UInt32
     public var slow: UInt32
-    /// Nil from nodes before 0.3.0.
+    /// Without the failures. Nil from nodes before 0.3.0.
     public var answers: AnswerCounts?
 
     public init(attempts: UInt32 = 0, failed: UInt32 = 0, slow: UInt32 = 0, answers: AnswerCounts? = nil) {
@@ -28,13 +28,20 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
     var failures: Tally { Tally(requests: UInt64(attempts), failures: UInt64(failed)) }
     var slowness: Tally { Tally(requests: UInt64(attempts), failures: UInt64(slow)) }
 
+    var calls: AnswerCounts {
+      var all = answers ?? AnswerCounts(failures)
+      all.failures = UInt64(failed)
+      return all
+    }
+
     fileprivate mutating func add(_ other: Side) {
       func sum(_ a: UInt32, _ b: UInt32) -> UInt32 { UInt32(clamping: UInt64(a) + UInt64(b)) }
+      var all = calls
+      all.add(other.calls)
       attempts = sum(attempts, other.attempts)
       failed = sum(failed, other.failed)
       slow = sum(slow, other.slow)
-      var all = answers ?? AnswerCounts()
-      all.add(other.answers ?? AnswerCounts())
+      all.failures = 0
       answers = all
     }
   }
@@ -42,11 +49,14 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
   public var number: UInt64
   public var canary: Side
   public var primary: Side
+  /// Nil from nodes of earlier versions.
+  public var peers: ReleasePeers?
 
-  public init(number: UInt64, canary: Side = Side(), primary: Side = Side()) {
+  public init(number: UInt64, canary: Side = Side(), primary: Side = Side(), peers: ReleasePeers? = nil) {
     self.number = number
     self.canary = canary
     self.primary = primary
+    self.peers = peers
   }
 
   public var attempts: UInt64 { UInt64(canary.attempts) + UInt64(primary.attempts) }
@@ -54,6 +64,9 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
   mutating func add(_ other: ReleaseStep) {
     canary.add(other.canary)
     primary.add(other.primary)
+    var all = peers ?? ReleasePeers()
+    all.add(other.peers ?? ReleasePeers())
+    peers = all
   }
 }
 
@@ -62,6 +75,8 @@ public struct ReleaseJudges: Hashable, Sendable, Codable {
   public private(set) var failures: Judge = .init()
   public private(set) var slowness: Judge = .init()
   public internal(set) var regressions: RegressionJudges = .init()
+  var peers: ReleasePeers = .init()
+  var latestPeers: ReleasePeers = .init()
 
   public init() {}
 
@@ -73,17 +88,20 @@ public struct ReleaseJudges: Hashable, Sendable, Codable {
   public mutating func observe(_ step: ReleaseStep, failureLimit: Double) {
     failures.observe(candidate: step.canary.failures, baseline: step.primary.failures, limit: failureLimit)
     slowness.observe(candidate: step.canary.slowness, baseline: step.primary.slowness)
-    regressions.observe(candidate: step.canary.answers ?? AnswerCounts(), baseline: step.primary.answers ?? AnswerCounts())
+    regressions.observe(candidate: step.canary.calls, baseline: step.primary.calls, failureLimit: failureLimit)
+    peers.add(step.peers ?? ReleasePeers())
+    latestPeers.add(step.peers ?? ReleasePeers())
+    peers.forgetRecovered(by: &latestPeers)
   }
 
   public var doubt: Double { max(failures.doubt, slowness.doubt, regressions.doubt) }
 
-  var takesBack: Bool { max(failures.doubt, slowness.doubt) >= Judge.takeBackDoubt || regressions.objection?.takesBack == true }
+  var takesBack: Bool { max(failures.doubt, slowness.doubt) >= Judge.takeBackDoubt || regressions.reasonToTakeBack != nil }
 }
 
 /// What one node has counted for one release.
 public struct ReleaseReport: Hashable, Sendable, Codable {
-  /// The closed steps with attempts, oldest first.
+  /// The closed steps with calls, oldest first.
   public var steps: [ReleaseStep]
   /// The node's own counts have reached `Judge.takeBackDoubt`, and it sends the canary nothing.
   public var hasStopped: Bool
@@ -104,7 +122,7 @@ public struct ReleaseCounters: Sendable {
   public var hasStopped: Bool { report.hasStopped }
 
   public mutating func close(_ step: ReleaseStep, failureLimit: Double) {
-    guard step.attempts > 0 else { return }
+    guard step.attempts > 0 || step.peers?.count ?? 0 > 0 else { return }
     report.steps = report.steps.suffix(CallSeriesSteps.count - 1) + [step]
     judges.observe(step, failureLimit: failureLimit)
     if judges.takesBack { report.hasStopped = true }

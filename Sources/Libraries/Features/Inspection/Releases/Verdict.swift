@@ -45,13 +45,17 @@ extension ReleaseJudges {
     let place = "on \(names.candidate)"
     let otherPlace = "on \(names.baseline)"
     var verdict = verdictOfLimits(at: weight, plan, names)
-    if let (regression, takesBack) = regressions.objection, verdict.decision != .takeBack {
-      let counts = regression.sentence(regressions.candidate, place, beside: regressions.baseline, otherPlace)
-      let advice = regression == .slowness ? "; if that is expected, give it a --max-duration" : ""
-      // A limit of the user's says how slow is too slow.
-      if regression != .slowness || plan.slowAfter == nil {
-        verdict = takesBack ? Verdict(.takeBack, counts) : Verdict(.wait, "inconclusive: \(counts)\(advice)")
-      }
+    func counts(_ kind: Regression) -> String {
+      kind.sentence(regressions.candidate, place, beside: regressions.baseline, otherPlace)
+    }
+    let doubted = regressions.reasonsToWait(at: weight, plan)
+    let slowness = doubted.last(where: \.isAboutTime).map { "\(counts($0)); if that is expected, give it a --max-duration" }
+    let loss = (regressions.reasonToTakeBack ?? doubted.first { !$0.isAboutTime }).map(counts)
+    // The only caller has the counts of the whole.
+    let peer = doubted.isEmpty || peers.count > 1 ? peers.objection(plan, place, otherPlace) : nil
+    let reasons = [loss, peer, slowness].compactMap(\.self).joined(separator: "; ")
+    if verdict.decision != .takeBack, !reasons.isEmpty {
+      verdict = regressions.reasonToTakeBack == nil ? Verdict(.wait, "inconclusive: \(reasons)") : Verdict(.takeBack, reasons)
     }
     // A baseline that fails as much, or has no endpoint, is no reason to promote.
     if verdict.decision == .goOn, failures.candidate.failures > failures.candidate.requests / 2 {

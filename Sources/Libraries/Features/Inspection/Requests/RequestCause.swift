@@ -1,4 +1,5 @@
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// Why a request failed, or was slow, in words for people who know nothing of flags, and what to do next.
@@ -17,9 +18,18 @@ public struct RequestCause: Hashable, Sendable, Codable {
   /// nil where nothing went wrong.
   public init?(of story: RequestStory) {
     guard let index = story.failure ?? story.delay else { return nil }
+    if let slow = story.slowCall(below: index) {
+      let above = HopWords(story.hops[index], story.hops[index].failing).failure
+      let below = HopWords(story.hops[slow], story.hops[slow].request).delay
+      kind = above.kind
+      sentence = "\(below.sentence) As a result: \(above.sentence)"
+      next = below.next
+      hop = slow
+      return
+    }
     let hop = story.hops[index]
     let telling = hop.failing
-    let words = CauseWords(hop, telling)
+    let words = HopWords(hop, telling)
     let (kind, sentence, next) = telling.hasFailed ? words.failure : words.delay
     self.kind = kind
     self.sentence = sentence
@@ -42,7 +52,16 @@ extension RequestStory {
 
   /// The lowest call on which most of a slow request's time was spent.
   fileprivate var delay: Int? {
-    guard var index = hops.indices.first(where: { hops[$0].request.interest == .slow }) else { return nil }
+    hops.indices.first { hops[$0].request.interest == .slow }.map(slowest)
+  }
+
+  /// The same below a call whose time has run out; nil where the time was its own.
+  fileprivate func slowCall(below index: Int) -> Int? {
+    hops[index].failing.has("UT", "DC") && slowest(from: index) != index ? slowest(from: index) : nil
+  }
+
+  private func slowest(from top: Int) -> Int {
+    var index = top
     while let below = children(of: index).max(by: { hops[$0].request.duration < hops[$1].request.duration }),
       hops[below].request.duration > hops[index].request.duration / 2
     {
@@ -66,9 +85,9 @@ extension RequestStory.Hop {
   }
 }
 
-/// The words for one call.
-private struct CauseWords {
-  typealias Words = (RequestCause.Kind, String, String)
+/// The words for one call. Beyond those of `CauseWords`, it has the policies, rules and frames that only a kept request tells.
+private struct HopWords {
+  typealias Words = CauseWords.Words
 
   let hop: RequestStory.Hop
   let request: PastRequest
@@ -96,22 +115,26 @@ private struct CauseWords {
 
   var failure: Words {
     if let interrupted { return interrupted }
-    if request.has("DC") { return clientGone }
-    if request.has("FI") {
-      return (
-        .fault, "\(rule) has answered it with an injected fault (status \(request.status)).",
-        "Remove `fault` from \(rule) when the test is over."
-      )
-    }
-    return denial ?? limit ?? route ?? otherSite ?? connection ?? answer
+    if request.has("DC", "FI") { return common.words }
+    return denial ?? limit ?? route ?? otherSite ?? answer
   }
 
-  private var clientGone: Words {
-    let client = request.source.isEmpty || request.side == .gateway ? "the client" : caller
-    return (
-      .clientGone, "The client gave up after \(took), before \(service) had answered.",
-      "Look at the time limit of \(client), and at why \(service) takes so long."
-    )
+  private var common: CauseWords {
+    var words = CauseWords(request.result, workload: workload, service: service)
+    let cluster = ClusterName(routing?.cluster ?? "")
+    words.caller = request.has("DC") && (request.source.isEmpty || request.side == .gateway) ? "the client" : caller
+    words.node = request.side == .workload && !hop.targetNode.isEmpty ? hop.targetNode : hop.told.node
+    words.rule = rule
+    words.destinationRule = destinationRule
+    words.host = request.has("NC") ? cluster?.host ?? request.host : request.host
+    words.subset = cluster?.subset ?? ""
+    words.address = request.has("NC") ? cluster.map { "\($0.host), port \($0.port)" } ?? "" : request.application ?? endpoint
+    words.detail = request.transportFailure.replacing("_", with: " ").replacing("delayed connect error: ", with: "")
+    words.took = took
+    words.timeLimit = routing?.timeout.map { MicrosecondText.text($0 * 1000) } ?? ""
+    words.requestLine = "\(request.method) \(request.path)"
+    words.obstacles = routing?.obstacles ?? []
+    return words
   }
 
   /// Nil where no frame tells who broke the call off, and for a client that has merely left.
@@ -198,25 +221,6 @@ private struct CauseWords {
         "Ask less often, or raise the limit: mesh-node get envoyfilter -A"
       )
     }
-    if request.has("UO") {
-      return (
-        .circuitOpen,
-        "The circuit breaker of \(service) is open: as many requests or connections are under way as connectionPool allows.",
-        "Raise the limits in \(destinationRule), or see why \(service) answers more slowly than it is asked."
-      )
-    }
-    if request.has("OM"), request.status < 500 {
-      return (
-        .overloaded, "The node was short of memory, and ended this call, whose receiver had stopped reading.",
-        "See why the receiver stands still, or give the node more memory."
-      )
-    }
-    if request.has("OM") {
-      return (
-        .overloaded, "The node had no memory, connections or open files left for it.",
-        "mesh-node status names the limit that was reached."
-      )
-    }
     return nil
   }
 
@@ -232,49 +236,16 @@ private struct CauseWords {
     if request.has("NR") {
       let asked = "\(request.method) \(request.path)"
       guard let host = routing?.virtualHost else {
-        return (
-          .noRoute, "Nothing in the mesh answers for the host \(request.host).",
-          "Is the name right? mesh-node services lists services; a gateway also needs a VirtualService or HTTPRoute for the host."
-        )
+        var words = CauseWords(CallResult(.request, cause: .noRoute), workload: workload, service: service)
+        words.host = request.host
+        return words.words
       }
       return (
         .noRoute, "No rule for \(host) matches \(asked).",
         "The rules are listed below, each with what did not fit. Correct the request or a rule, or add one without conditions."
       )
     }
-    if request.has("NC") {
-      let name = ClusterName(routing?.cluster ?? "")
-      if let subset, let host = name?.host {
-        return (
-          .missingSubset, "\(rule) sends it to subset \(subset) of \(host), which no DestinationRule defines.",
-          "Define subset \(subset) in a DestinationRule for \(host), or correct the rule."
-        )
-      }
-      let target = name.map { "\($0.host), port \($0.port)" } ?? "a destination"
-      return (
-        .missingSubset, "\(rule) sends it to \(target), which the mesh does not know.",
-        "If that service has stopped, start it. Otherwise correct the destination in the rule: mesh-node services lists what there is."
-      )
-    }
-    if request.has("UH") {
-      let obstacles = routing?.obstacles ?? []
-      let which = subset.map { "subset \($0) of \(service)" } ?? service
-      return obstacles.isEmpty
-        ? (
-          .noEndpoint, "No workload stands behind \(which).",
-          "Start one (mesh-node run), or compare the labels of the workloads with those that the Service and the subset select."
-        )
-        : (
-          .noEndpoint, "No endpoint of \(which) can take it: \(obstacles.joined(separator: "; ")).",
-          "The output of mesh-node run says why a workload is unhealthy; one that was ejected comes back by itself."
-        )
-    }
     return nil
-  }
-
-  private var subset: String? {
-    guard let name = ClusterName(routing?.cluster ?? ""), !name.subset.isEmpty else { return nil }
-    return name.subset
   }
 
   // MARK: The other end
@@ -283,7 +254,7 @@ private struct CauseWords {
   private var otherSite: Words? {
     guard let site = routing?.site, !request.has("UT") else { return nil }
     let there: String = "On site \(site), mesh-node explain \(request.id)"
-    if request.has("UF"), tlsFault == nil {
+    if request.has("UF"), request.tlsFault == nil {
       return (
         .deadEndpoint, "\(workload) could not be reached through the borders to site \(site).",
         "mesh-node sites shows whether that site is silent. If it is not, mesh-node services there shows the workload's state."
@@ -298,105 +269,24 @@ private struct CauseWords {
     guard request.isAnsweredBehind else { return nil }
     return (
       .application,
-      "Site \(site) has answered \(status) for \(workload): either the application, or the mesh there, as for a policy.",
+      "Site \(site) has answered \(common.status) for \(workload): either the application, or the mesh there, as for a policy.",
       "\(there) says which."
     )
   }
 
-  private var status: String {
-    (request.grpcStatus ?? 0) != 0 ? "gRPC status \(request.grpcStatus ?? 0)" : "\(request.status)"
-  }
-
-  private var connection: Words? {
-    let failure = request.transportFailure.replacing("_", with: " ")
-    if request.has("UT") {
-      let limit = routing?.timeout.map { " of \(MicrosecondText.text($0 * 1000))" } ?? ""
-      return (
-        .timeout, "\(workload) did not answer within the time limit\(limit) (\(rule)).",
-        "See why \(service) takes so long, or raise `timeout` in the rule."
-      )
-    }
-    if request.has("UF"), let tlsFault { return tls(tlsFault, failure) }
-    if request.has("DF") {
-      return (
-        .unknownName, "The name \(request.host) has no address.",
-        "Correct the host, or the name servers of this machine (/etc/resolv.conf)."
-      )
-    }
-    if request.has("UF") {
-      let why = failure.isEmpty ? "no connection came about" : failure.replacing("delayed connect error: ", with: "")
-      return (
-        .deadEndpoint, "\(workload) could not be reached at \(request.application ?? endpoint): \(why).",
-        "Does the application run, and listen there? mesh-node services shows its state."
-      )
-    }
+  private var answer: Words {
     if request.has("UPE"), request.lacksExtendedConnect == true {
       return (
         .other, "\(workload) speaks HTTP/2 without extended CONNECT (RFC 8441), so the upgrade could not be sent to it.",
         "Enable that in the application, or serve WebSockets on a port that is declared as HTTP/1."
       )
     }
-    if request.has("UPE") {
-      return (
-        .tlsMismatch, "What \(workload) answered is no HTTP\(failure.isEmpty ? "" : " that the mesh takes (\(failure))").",
-        "Does the port speak TLS, or another protocol? Say so: `tls` in \(destinationRule), or the name of the Service's port."
-          + " If it is an old server that ends lines with a bare LF, give its workload `--legacy-http`."
-      )
-    }
-    if request.has("UC", "UR"), request.isNodeLost == true {
-      return (
-        .cutOff, "The connection to the node of \(workload) was lost before the answer was whole.",
-        "mesh-node members shows the node's state. The application may have carried out the request."
-      )
-    }
-    if request.has("UC", "UR") {
-      return (
-        .cutOff, "\(workload) closed the connection before its answer was whole.",
-        "Look at the log of the application: it may have crashed, or ended idle connections too early."
-      )
-    }
-    if request.has("LR") {
-      return (
-        .deadEndpoint, "\(workload) had left its node.", "mesh-node services shows which workloads there are now."
-      )
-    }
-    return nil
-  }
-
-  /// Nodes of 0.3.0 send only Envoy's token. This goes in 0.5.0.
-  private var tlsFault: TLSFault? { request.tlsFault ?? (request.transportFailure.hasPrefix("TLS_error:") ? .other : nil) }
-
-  private func tls(_ fault: TLSFault, _ failure: String) -> Words {
-    let why: String
-    switch fault {
-    case .noOwnCertificate:
-      return (
-        .tlsMismatch, "\(caller) had no certificate yet, so it could not call \(workload).",
-        "If that lasts, mesh-node status on the caller's node says why none is issued."
-      )
-    case .untrustedPeer: why = "its certificate is not trusted"
-    case .refusedByPeer: why = "it has refused the caller's certificate or settings"
-    case .notTLS: why = "it does not speak TLS there"
-    case .other: why = "they did not agree"
-    }
-    return (
-      .tlsMismatch, "The TLS handshake with \(workload) at \(endpoint) failed: \(why) (\(failure)).",
-      "Set `tls.mode` in \(destinationRule) to what the server speaks, and its `caCertificates` to who signs its certificate."
-    )
-  }
-
-  private var answer: Words {
     if request.has("DPE", "IH") {
       return (
         .badRequest, "The request is not valid HTTP (\(request.details)).", "Correct the client."
       )
     }
-    if request.isAnsweredBehind {
-      return (
-        .application, "\(workload) has answered \(status) itself.",
-        "The mesh has passed on what the application said: look at its log for \(request.method) \(request.path)."
-      )
-    }
+    if request.isAnsweredBehind || ![.application, .refusedByMesh].contains(request.result.reason) { return common.words }
     return (
       .other, "The mesh has ended it with \(request.status) (\(request.details), flags \(request.flags)).",
       "mesh-node status of \(hop.told.node) may say more."

@@ -9,6 +9,8 @@ public struct DurationCounts: Hashable, Sendable {
 
   public init() {}
 
+  public init(buckets: InlineArray<20, UInt32>) { self.buckets = buckets }
+
   public init(_ counts: [UInt64]) {
     for (index, count) in zip(buckets.indices, counts) { buckets[index] = UInt32(clamping: count) }
   }
@@ -16,12 +18,22 @@ public struct DurationCounts: Hashable, Sendable {
   public static func == (a: Self, b: Self) -> Bool { a.buckets.indices.allSatisfy { a.buckets[$0] == b.buckets[$0] } }
   public func hash(into hasher: inout Hasher) { for index in buckets.indices { hasher.combine(buckets[index]) } }
 
-  var total: UInt64 { buckets.indices.reduce(0) { $0 &+ UInt64(buckets[$1]) } }
+  public var total: UInt64 { count(from: 0) }
 
   /// - Parameter milliseconds: the bound of a bucket.
   func count(above milliseconds: Double) -> UInt64 {
-    let first = RequestMetrics.durationScale.shownBounds.count { $0 <= milliseconds }
-    return (first..<buckets.count).reduce(0) { $0 &+ UInt64(buckets[$1]) }
+    count(from: RequestMetrics.durationScale.shownBounds.firstIndex { $0 > milliseconds } ?? buckets.count - 1)
+  }
+
+  /// A diagnosis asks for thousands of these, and a range is very slow in the demo's unoptimised build.
+  private func count(from first: Int) -> UInt64 {
+    var sum: UInt64 = 0
+    var index = first
+    while index < 20 {
+      sum &+= UInt64(buckets[index])
+      index += 1
+    }
+    return sum
   }
 
   /// Without the empty buckets at the end.
@@ -74,17 +86,6 @@ public struct CallNumbers: Hashable, Sendable {
     self.durations = durations
   }
 
-  /// Of requests that all had one outcome.
-  public init(_ durations: DurationCounts, ending outcome: CallOutcome, microseconds: UInt64) {
-    let failures: UInt64 =
-      switch outcome {
-      case .succeeded, .refused: 0
-      case .abandoned: durations.count(above: CallOutcome.abandonedAfterMilliseconds)
-      case .failed: durations.total
-      }
-    self.init(requests: durations.total, failures: failures, microseconds: microseconds, durations: durations)
-  }
-
   public mutating func add(_ other: CallNumbers) {
     requests &+= other.requests
     failures &+= other.failures
@@ -95,6 +96,17 @@ public struct CallNumbers: Hashable, Sendable {
   /// The share of requests that failed, from 0 to 1.
   public var failedShare: Double { requests == 0 ? 0 : min(1, Double(failures) / Double(requests)) }
 
+  /// The good and the failed calls of a sum that has kept no more than its latest fault.
+  public func results(failingBy fault: CallFault, isOpaque: Bool? = nil) -> [(result: CallResult, durations: DurationCounts)] {
+    let isOpaque = isOpaque ?? (durations.total == 0)
+    let good = isOpaque ? CallResult(.connectionOpened) : CallResult(.request, status: 200)
+    let bad = CallResult(
+      isOpaque ? .connectionEnded : .request, status: fault.status, grpcStatus: fault.grpcStatus, flags: fault.flags)
+    return [(good, isOpaque ? requests : requests - min(requests, failures)), (bad, failures)].filter { $1 > 0 }.map {
+      ($0, $1 == durations.total ? durations : DurationCounts([$1]))
+    }
+  }
+
   // MARK: Packed
 
   // Some 12 bytes for a step of a call, in memory and between nodes.
@@ -103,17 +115,29 @@ public struct CallNumbers: Hashable, Sendable {
     writer.varint(requests)
     writer.varint(failures)
     writer.varint(microseconds)
-    let first = durations.buckets.indices.first { durations.buckets[$0] > 0 } ?? 0
-    let last = durations.buckets.indices.last { durations.buckets[$0] > 0 } ?? -1
-    writer.count(first)
-    writer.count(last + 1 - first)
-    for index in first..<(last + 1) { writer.varint(UInt64(durations.buckets[index])) }
+    durations.encode(to: &writer)
   }
 
   public init(from reader: inout ByteReader) throws(ByteError) {
-    self.init(requests: try reader.varint(), failures: try reader.varint(), microseconds: try reader.varint())
-    let first = try reader.count(max: durations.buckets.count)
-    let count = try reader.count(max: durations.buckets.count - first)
-    for index in first..<(first + count) { durations.buckets[index] = UInt32(clamping: try reader.varint()) }
+    self.init(
+      requests: try reader.varint(), failures: try reader.varint(), microseconds: try reader.varint(),
+      durations: try DurationCounts(from: &reader))
+  }
+}
+
+extension DurationCounts {
+  public func encode(to writer: inout ByteWriter) {
+    let first = buckets.indices.first { buckets[$0] > 0 } ?? 0
+    let last = buckets.indices.last { buckets[$0] > 0 } ?? -1
+    writer.count(first)
+    writer.count(last + 1 - first)
+    for index in first..<(last + 1) { writer.varint(UInt64(buckets[index])) }
+  }
+
+  public init(from reader: inout ByteReader) throws(ByteError) {
+    self.init()
+    let first = try reader.count(max: buckets.count)
+    let count = try reader.count(max: buckets.count - first)
+    for index in first..<(first + count) { buckets[index] = UInt32(clamping: try reader.varint()) }
   }
 }

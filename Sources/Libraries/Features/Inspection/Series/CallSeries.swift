@@ -114,7 +114,6 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
       call.minute.add(now)
       call.requests = before.requests + now.requests
       call.failures = before.failures + now.failures
-      call.usual = before.usual
       if let since = before.failingSince {
         call.stepsFailing = step - since
       } else if now.failures > 0 {
@@ -131,7 +130,6 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     var minute = CallNumbers()
     var requests: UInt64 = 0
     var failures: UInt64 = 0
-    var usual = DurationCounts()
     var failingSince: UInt64?
     var lastFailing: UInt64 = 0
   }
@@ -144,7 +142,6 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
         var past = all[place]
         if age == 1 { past.last = numbers }
         if age <= CallSeriesSteps.minute { past.minute.add(numbers) }
-        if age > CallSeriesSteps.count / 2 { past.usual.add(numbers.durations) }
         past.requests &+= numbers.requests
         past.failures &+= numbers.failures
         if numbers.failures > 0 {
@@ -179,6 +176,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
 /// How finely the last minutes are told apart.
 public enum CallSeriesSteps {
   public static let seconds = 10.0
+  static let milliseconds: UInt64 = 10_000
   /// 15 minutes.
   public static let count = 90
   static let minute = 5
@@ -210,6 +208,4 @@ public struct CallFault: Hashable, Sendable {
   }
 
   var packed: UInt32 { flags.rawValue | UInt32(grpcStatus ?? 0) << 28 }
-
-  var outcome: CallOutcome { CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags) }
 }

@@ -56,7 +56,6 @@ extension RecentCalls.Call {
     minute.add(other.minute)
     requests &+= other.requests
     failures &+= other.failures
-    usual.add(other.usual)
     if let steps = other.stepsFailing { stepsFailing = max(steps, stepsFailing ?? 0) }
     if let fault = other.fault, self.fault == nil || other.minute.failures > minute.failures / 2 { self.fault = fault }
   }

@@ -15,8 +15,6 @@ public struct RecentCalls: Hashable, Sendable {
     /// In 15 minutes.
     public var requests: UInt64 = 0
     public var failures: UInt64 = 0
-    /// Durations in the first half of the 15 minutes: the baseline against which a call counts as slow.
-    public var usual = DurationCounts()
     /// Steps since it began to fail, if it does.
     public var stepsFailing: UInt64?
     public var fault: CallFault?
@@ -36,7 +34,7 @@ public struct RecentCalls: Hashable, Sendable {
       writer.count(call.place)
       call.latest.encode(to: &writer)
       call.minute.encode(to: &writer)
-      CallNumbers(requests: call.requests, failures: call.failures, durations: call.usual).encode(to: &writer)
+      CallNumbers(requests: call.requests, failures: call.failures).encode(to: &writer)
       writer.varint(call.stepsFailing.map { $0 + 1 } ?? 0)
       writer.uint32(call.fault?.packed ?? 0)
       writer.uint16(call.fault?.status ?? 0)
@@ -56,7 +54,6 @@ public struct RecentCalls: Hashable, Sendable {
       let all = try CallNumbers(from: &reader)
       call.requests = all.requests
       call.failures = all.failures
-      call.usual = all.durations
       let failing = try reader.varint()
       call.stepsFailing = failing == 0 ? nil : failing - 1
       let fault = CallFault(packed: try reader.uint32(), status: try reader.uint16())

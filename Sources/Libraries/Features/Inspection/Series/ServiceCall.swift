@@ -27,6 +27,15 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
     site.map { CallParty(kind, namespace: namespace, name: "\(name)@\($0)") } ?? self
   }
 
+  /// - Parameter id: `namespace/name`
+  init(id: String) {
+    let namespace = id.prefix { $0 != "/" }
+    self.init(.service, namespace: String(namespace), name: String(id.dropFirst(namespace.count + 1)))
+  }
+
+  /// For a command in a remedy.
+  var namespaceOption: String { namespace == "default" ? "" : " -n \(namespace)" }
+
   /// `default/reviews`
   public var id: String { "\(namespace)/\(name)" }
 
@@ -55,6 +64,8 @@ public struct ServiceCall: Hashable, Sendable, Codable {
   /// The version of the workload that responded; empty where none did, or it has no version.
   public var version: String
   public var protection: Protection
+  /// The proxy speaks TLS to a server outside the mesh. It is no case of `Protection`, since earlier versions would refuse that.
+  public var isTLS: Bool?
 
   public init(_ caller: CallParty, to called: CallParty, version: String = "", protection: Protection = .mutualTLS) {
     self.caller = caller

@@ -25,12 +25,15 @@ struct AnalysisSource {
     let told: [Finding] = guards.gaps.map(\.finding)
     let served: [Finding] = await node.snapshots.serving?.findings ?? []
     let logins: [Finding] = served.filter { $0.code == Finding.Code.login && !told.contains($0) }
+    let selectors: [Finding] =
+      await node.snapshots.serving.map { ServiceSelector.findings(in: $0.snapshot, node.cluster.view.control) } ?? []
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
       isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,
       credentialProblems: credentialProblems(),
       reachablePorts: reachable.ports, sharedAccounts: await node.sharedAccounts(), missing: reachable.missing,
-      teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames) + closed + logins,
+      teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames) + closed + logins
+        + selectors,
       guardFacts: guards.facts(in: node.cluster.view.control))
   }
 

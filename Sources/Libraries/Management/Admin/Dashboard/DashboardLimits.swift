@@ -2,6 +2,8 @@
 public enum DashboardLimits {
   /// Routes of one listener on the page of the gateways; `config routes` lists all.
   static let gatewayRoutesMax: Int = 100
+  /// Rows of the links between nodes, and of the routes of a service. Those that fail come first; 100 nodes have 9,900 links.
+  static let callRowsMax: Int = 40
   /// Where its page is, unless something else of the host is there.
   static let port: UInt16 = 15022
   /// Bytes of what the page sends: a question with the headers of a request.

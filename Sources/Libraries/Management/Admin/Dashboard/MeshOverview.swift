@@ -135,7 +135,8 @@ actor OverviewCache {
     facts.openGuards = guards.open.map { ($0.object, $0.reason) }
     facts.refusals = traffic.refusals
     facts.ejected = traffic.ejected
-    facts.unanswering = traffic.unanswering
+    facts.breakdown = traffic.breakdown
+    ServiceCircumstances(view: view, endpoints: endpoints).add(to: &facts, flapping: traffic.flapping)
     facts.trialBegan = TrialRecords(view.control).runningStatus?.began
     for member in view.members {
       for address in member.hosts.all { facts.addresses[address] = member.name.string }

@@ -1,3 +1,5 @@
+import Cluster
+import Inspection
 import MeshActors
 import MeshObjects
 import Primitives
@@ -23,7 +25,8 @@ struct ObjectDescriber {
       guard let found else {
         throw AdminFailure(code: .notFound, message: "there is no service '\(name)' in namespace \(namespace)")
       }
-      var description = describe(found, snapshot)
+      let problems = await ServiceProblems(of: "\(found.namespace)/\(found.name)", in: node.state.overview.overview().health)
+      var description = describe(found, snapshot, problems)
       let notes = await node.notes(about: found.host)
       if !notes.isEmpty { description.sections.append(DescriptionInfo.Section("Not in force", notes)) }
       let behind = snapshot.localWorkloads.filter { local in
@@ -64,7 +67,7 @@ struct ObjectDescriber {
 
   // MARK: Services
 
-  private func describe(_ service: Service, _ snapshot: MeshSnapshot) -> DescriptionInfo {
+  private func describe(_ service: Service, _ snapshot: MeshSnapshot, _ problems: ServiceProblems) -> DescriptionInfo {
     let clusters = snapshot.clusters.filter { $0.service.map { snapshot.services[$0].host } == service.host }
     let origin =
       switch service.origin {
@@ -82,8 +85,13 @@ struct ObjectDescriber {
             + service.ports.map { "\($0.number) \($0.name) (\(service.declaration(of: $0).rawValue))" }.joined(separator: ", "),
         ] + (service.addresses.isEmpty ? [] : ["addresses: \(service.addresses.joined(separator: ", "))"]))
     ]
+    if let selector = ServiceSelector(of: service, in: node.cluster.view.control) {
+      sections[0].lines.append("selector: \(selector)")
+    }
+    let told = problems.causes.map(ProblemInfo.init).map { "\($0.level): \($0.message)" + ($0.remedy.map { "; \($0)" } ?? "") }
+    sections.append(DescriptionInfo.Section("Problems", told))
     sections.append(DescriptionInfo.Section("Destinations", clusters.map { Self.line($0, snapshot) }))
-    sections.append(DescriptionInfo.Section("Endpoints", Self.endpoints(clusters, snapshot)))
+    sections.append(DescriptionInfo.Section("Endpoints", Self.endpoints(clusters, snapshot, problems)))
     let routed = routes(to: service.host, snapshot)
     sections.append(
       DescriptionInfo.Section("Routes", routed.isEmpty ? ["no rule routes it: requests go to the service itself"] : routed))
@@ -104,17 +112,19 @@ struct ObjectDescriber {
     return parts.joined(separator: ", ")
   }
 
-  /// Each endpoint once, with where it is and how it is reached.
-  private static func endpoints(_ clusters: [Cluster], _ snapshot: MeshSnapshot) -> [String] {
-    let lines = clusters.filter { $0.subset == nil }.flatMap(\.endpoints).map { endpoint -> String in
+  /// Each endpoint once, with where it is and how it is reached. Those at fault come first, so that the limit spares them.
+  private static func endpoints(_ clusters: [Cluster], _ snapshot: MeshSnapshot, _ problems: ServiceProblems) -> [String] {
+    let lines = clusters.filter { $0.subset == nil }.flatMap(\.endpoints).map { endpoint -> (rank: Int, text: String) in
       let workload = endpoint.workload.map { snapshot.workloads[$0] }
       let name =
         workload.map { "\($0.name) on \($0.node)" + ($0.version.isEmpty ? "" : ", version \($0.version)") }
         ?? "outside the mesh"
       let way = endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mTLS"
-      return "\(AddressForm.hostPort(endpoint.address, endpoint.port)) \(name), \(endpoint.health.rawValue), \(way)"
+      let line = "\(AddressForm.hostPort(endpoint.address, endpoint.port)) \(name), \(endpoint.health.rawValue), \(way)"
+      guard let remark = workload.flatMap({ problems.remark(on: $0.key) }) else { return (1, line) }
+      return (0, "\(line); \(remark)")
     }
-    let shown = lines.sorted().removingRepeats()
+    let shown = lines.sorted { $0 < $1 }.map(\.text).removingRepeats()
     return Array(shown.prefix(AdminLimits.endpointsShownMax))
       + (shown.count > AdminLimits.endpointsShownMax ? ["\(shown.count - AdminLimits.endpointsShownMax) more"] : [])
   }

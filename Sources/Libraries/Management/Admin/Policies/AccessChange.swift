@@ -9,9 +9,11 @@ import Telemetry
 struct AccessChange: Sendable {
   let before: AccessPreview
   let after: AccessPreview
+  let timeout: Duration
 
   /// A change must not wait long for its forecast: it may be the one that frees a stuck compiler, or a node may be away.
-  private static let timeout: Duration = .seconds(1)
+  /// A dry run is made for its forecast, and a trial is judged by it.
+  private static let timeouts: (change: Duration, dryRun: Duration) = (.seconds(1), .seconds(5))
   private static let kinds: Set<ObjectKind> = [.authorizationPolicy, .peerAuthentication, .requestAuthentication]
 
   /// Nil for a change that touches no policy. Has to be called before the change is submitted.
@@ -31,10 +33,12 @@ struct AccessChange: Sendable {
     case .rollBack: return nil
     }
     guard (added.map(\.key) + removed).contains(where: { kinds.contains($0.kind) }) else { return nil }
+    let timeout = change.isDryRun ? timeouts.dryRun : timeouts.change
     let (results, sink) = AsyncStream.makeStream(of: AccessChange?.self)
     Task { [added, removed] in
       let before = await node.snapshots.accessPreview(with: [])
-      sink.yield(AccessChange(before: before, after: await node.snapshots.accessPreview(with: added, without: removed)))
+      let after = await node.snapshots.accessPreview(with: added, without: removed)
+      sink.yield(AccessChange(before: before, after: after, timeout: timeout))
     }
     let timer = Task { if (try? await Task.sleep(for: timeout)) != nil { sink.yield(nil) } }
     defer { timer.cancel() }
@@ -58,7 +62,7 @@ struct AccessChange: Sendable {
   /// The recorded calls that pass now and would not afterwards.
   func forecast(on node: NodeServices) async -> PolicyCheckAnswer {
     let advisor = PolicyAdvisor(node: node)
-    let (outcome, nodes) = await advisor.recordedCalls(within: Self.timeout)
+    let (outcome, nodes) = await advisor.recordedCalls(within: timeout)
     let calls = outcome.calls
     let earlier = advisor.earlierCalls(among: calls)
     var answer = PolicyCheckAnswer(nodes: nodes)

@@ -45,7 +45,8 @@ struct Releases {
   /// The phase and the weight that the log has, with the counts of this moment.
   private func current(_ record: ReleaseRecord, _ view: ClusterView) async -> Release {
     guard let plan = record.plan(in: view.control) else { return record.release }
-    let decided = await ReleaseObserver(node.access).decide(record, plan, in: view).release
+    let observer = ReleaseObserver(node.access) { [state = node.state] in await state.standingErrors() }
+    let decided = await observer.decide(record, plan, in: view).release
     // A new selector has begun a release, even if the leader has yet to say so.
     guard decided.began == record.release.began else { return decided }
     // A worker node may not ask the others for their counts.

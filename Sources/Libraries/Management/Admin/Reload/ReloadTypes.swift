@@ -42,13 +42,13 @@ public struct ReplacedReport: Codable, Sendable {
   public var status: ReplacedStatus
   /// Of the last update. The reply waits while it would say the same.
   public var mark: ReplacedUpdate.Mark?
-  public var calls: [CountedCalls]
+  public var calls: [ReplacedCalls]
   public var counters: [CounterGrowth]
   /// The process ends, and wants no update.
   public var isLast: Bool
 
   public init(
-    _ status: ReplacedStatus, mark: ReplacedUpdate.Mark?, calls: [CountedCalls], counters: [CounterGrowth], isLast: Bool
+    _ status: ReplacedStatus, mark: ReplacedUpdate.Mark?, calls: [ReplacedCalls], counters: [CounterGrowth], isLast: Bool
   ) {
     self.status = status
     self.mark = mark

@@ -21,7 +21,11 @@ enum HostProblems {
     let maintained = view.nodesInMaintenance.map {
       MeshHealth.Facts.HostProblem(MaintenanceController.problem(of: $0), at: [$0.string])
     }
-    return maintained + stopped(view, at: now) + ofConsensus + clocks(traffic.clockLeads) + reported(traffic.problems)
+    let unreached = ReachabilityProblems(of: local).all(in: view).map {
+      MeshHealth.Facts.HostProblem($0.problem, at: [$0.node.string])
+    }
+    return maintained + stopped(view, at: now) + ofConsensus + clocks(traffic.clockLeads) + unreached
+      + reported(traffic.problems)
   }
 
   /// A problem that several nodes have is one.
@@ -35,7 +39,9 @@ enum HostProblems {
       if !problem.code.isOfCertificate || problem.severity == .notReady {
         told.text = "On node\(names.count == 1 ? "" : "s") \(MeshHealth.list(names)), \(problem.text)"
       }
-      return MeshHealth.Facts.HostProblem(told, at: names)
+      var reported = MeshHealth.Facts.HostProblem(told, at: names)
+      reported.isReportedByNode = true
+      return reported
     }
   }
 

@@ -1,3 +1,4 @@
+import Cluster
 import Inspection
 import MeshActors
 import Primitives
@@ -12,27 +13,38 @@ struct TrafficSummary {
     let overview = await node.state.overview.overview()
     let graph = overview.graph
     let health = overview.health
+    let hosts = MemberHosts(node.cluster.view)
+    let byPair = overview.traffic.breakdown.sums { [$0.caller, $0.called] }
+    let minutes = graph.lines.map { line in
+      MinuteCounts(line.flow, byPair[[graph.services[line.from].party, graph.services[line.to].party]])
+    }
     return TrafficInfo(
       problems: health.problems.map(ProblemInfo.init),
       services: graph.services.indices.map { index in
         let service = graph.services[index]
         let flow = graph.services[index].flow
+        let minute = MinuteCounts(sumOf: (service.callers.isEmpty ? service.calls : service.callers).map { minutes[$0] })
         return ServiceTraffic(
           namespace: service.party.namespace, name: service.party.name, kind: "\(service.party.kind)",
           state: Self.word(health.services[index]), requestsPerSecond: DashboardTable.short(flow.rate),
           failedPercent: DashboardTable.short(flow.numbers.failedShare * 100),
           p50Milliseconds: flow.p50.map(DashboardTable.short),
-          p99Milliseconds: flow.p99.map(DashboardTable.short), endpointsUp: service.endpointsUp, endpoints: service.endpoints)
+          p99Milliseconds: flow.p99.map(DashboardTable.short), endpointsUp: service.endpointsUp, endpoints: service.endpoints,
+          clientErrorPercent: minute.clientErrorPercent, attemptsPerSecond: minute.attempts(at: flow.rate),
+          node: hosts.node(of: service.party))
       },
-      edges: zip(graph.lines, health.lines).map { line, level in
+      edges: graph.lines.enumerated().map { index, line in
         let source = graph.services[line.from].party
         let destination = graph.services[line.to].party
         return EdgeTraffic(
           sourceNamespace: source.namespace, source: source.name, destinationNamespace: destination.namespace,
-          destination: destination.name, state: Self.word(level), requestsPerSecond: DashboardTable.short(line.flow.rate),
+          destination: destination.name, state: Self.word(health.lines[index]),
+          requestsPerSecond: DashboardTable.short(line.flow.rate),
           failedPercent: DashboardTable.short(line.flow.numbers.failedShare * 100),
           p50Milliseconds: line.flow.p50.map(DashboardTable.short), p99Milliseconds: line.flow.p99.map(DashboardTable.short),
-          mutualTLS: !line.isOpen)
+          mutualTLS: !line.isOpen && !line.isTLS, clientErrorPercent: minutes[index].clientErrorPercent,
+          attemptsPerSecond: minutes[index].attempts(at: line.flow.rate), sourceNode: hosts.node(of: source),
+          destinationNode: hosts.node(of: destination))
       }, missing: Dictionary(uniqueKeysWithValues: overview.traffic.silent.map { ($0.key.string, $0.value) }),
       refusals: overview.traffic.refusals.map { RefusalInfo($0, at: overview.traffic.time) })
   }
@@ -46,21 +58,47 @@ struct TrafficSummary {
   }
 }
 
+/// The requests of the last minute, with their 4xx and their retries.
+private struct MinuteCounts {
+  private var requests: Double = 0
+  private var clientErrors: Double = 0
+  private var retries: Double = 0
+
+  /// - Parameter totals: nil for a pair that had neither.
+  init(_ flow: CallFlow, _ totals: CallTotals?) {
+    requests = Double(totals?.requests ?? flow.minute.requests)
+    clientErrors = Double(totals?.rejections ?? 0)
+    retries = Double(totals?.retries ?? 0)
+  }
+
+  init(sumOf parts: [MinuteCounts]) {
+    for part in parts {
+      requests += part.requests
+      clientErrors += part.clientErrors
+      retries += part.retries
+    }
+  }
+
+  var clientErrorPercent: Double { DashboardTable.short(min(100, 100 * clientErrors / max(1, requests))) }
+
+  /// It follows the rate of requests, which may cover a shorter time, so that the two differ only by retries.
+  func attempts(at rate: Double) -> Double { DashboardTable.short(rate * (1 + retries / max(1, requests))) }
+}
+
 extension ProblemInfo {
   init(_ problem: MeshProblem) {
     self.init(
       level: TrafficSummary.word(problem.level), since: AdminTime.text(milliseconds: problem.since), message: problem.text,
       service: problem.service, code: problem.code.rawValue, remedy: problem.remedy,
-      consequences: problem.consequences.isEmpty ? nil : problem.consequences.map(ProblemInfo.init))
+      consequences: problem.consequences.isEmpty ? nil : problem.consequences.map(ProblemInfo.init),
+      nodes: problem.nodes.isEmpty ? nil : problem.nodes)
   }
 }
 
 extension AdminState {
   /// The problems in `top` that no node has reported, such as a dead node or a failing service.
   public func problemsOfNoNode() async -> [ProblemInfo] {
-    let overview = await overview.overview()
-    let reported = Set(overview.traffic.problems.values.joined().map(\.code))
-    return overview.health.problems.filter { !reported.contains($0.code) }.map(ProblemInfo.init)
+    await overview.overview().health.problems.filter { !$0.isReportedByNode }.map(ProblemInfo.init)
   }
 }
 

@@ -39,6 +39,8 @@ public struct ProblemInfo: Codable, Sendable, Hashable {
   public var remedy: String?
   /// The problems that follow from this one; nil without any.
   public var consequences: [ProblemInfo]?
+  /// The nodes that have it, or at which calls fail; nil without any.
+  public var nodes: [String]?
 }
 
 public struct ServiceTraffic: Codable, Sendable, Hashable {
@@ -55,6 +57,12 @@ public struct ServiceTraffic: Codable, Sendable, Hashable {
   public var p99Milliseconds: Double?
   public var endpointsUp: Int
   public var endpoints: Int
+  /// Of the last minute. This and the attempts are nil from nodes that do not count them.
+  public var clientErrorPercent: Double?
+  /// Requests and their retries.
+  public var attemptsPerSecond: Double?
+  /// Where the name is an address of a member's host, that member.
+  public var node: String?
 }
 
 /// The traffic from one service to another, as the callers' nodes see it.
@@ -70,6 +78,13 @@ public struct EdgeTraffic: Codable, Sendable, Hashable {
   /// nil without requests.
   public var p50Milliseconds: Double?
   public var p99Milliseconds: Double?
-  /// False where some of it travels in the clear.
+  /// False where some of it travels without the mesh's mutual TLS.
   public var mutualTLS: Bool
+  /// Of the last minute. This and the attempts are nil from nodes that do not count them.
+  public var clientErrorPercent: Double?
+  /// Requests and their retries.
+  public var attemptsPerSecond: Double?
+  /// Where an end is an address of a member's host, that member.
+  public var sourceNode: String?
+  public var destinationNode: String?
 }

@@ -56,6 +56,7 @@ struct TrialHandlers {
     guard !changed.isEmpty else { return TrialReport(change: validated) }
     var trial = try await planner.plan(changed, seconds: request.seconds, on: named, over: control)
     trial.allowsUntried = request.allowsUntried == true
+    trial.forecastRefusals = validated.recordedCalls?.refused.reduce(0) { $0 &+ $1.count } ?? 0
     var report = TrialReport(change: validated, nodes: trial.nodes.map(\.string), uncovered: trial.uncoveredText)
     if request.change.dryRun { return report }
     let entry = TrialRecords(control).begin(trial, by: changes.author, at: node.clock.milliseconds())

@@ -19,7 +19,7 @@ package actor ReleaseController: NodeComponent {
   private let cluster: any ClusterAccess
   private let local: LocalReleases
   private let refreshSnapshot: @Sendable () async -> Void
-  private let countUnanswered: @Sendable () async -> Void
+  private let collectCounts: @Sendable () async -> Void
   private let observer: ReleaseObserver
   private let report: Report
   /// What each release was last judged on, and the nodes that have called its service.
@@ -43,14 +43,15 @@ package actor ReleaseController: NodeComponent {
 
   package init(
     cluster: any ClusterAccess, local: LocalReleases, refreshSnapshot: @escaping @Sendable () async -> Void,
-    countUnanswered: @escaping @Sendable () async -> Void, report: @escaping Report
+    collectCounts: @escaping @Sendable () async -> Void, errors: @escaping @Sendable () async -> [StandingError],
+    report: @escaping Report
   ) {
     self.cluster = cluster
     self.local = local
     self.refreshSnapshot = refreshSnapshot
-    self.countUnanswered = countUnanswered
+    self.collectCounts = collectCounts
     self.report = report
-    observer = ReleaseObserver(cluster)
+    observer = ReleaseObserver(cluster, errors: errors)
   }
 
   /// Several loops, since a verdict that waits for other nodes must neither delay the end of a step nor miss a restart.
@@ -81,14 +82,17 @@ package actor ReleaseController: NodeComponent {
   }
 
   private func closeStep() async -> Reconciler.Next {
+    let view = cluster.view
+    let underWay = records(in: view).filter(\.release.phase.isUnderWay)
+    for record in underWay { local.assign(view.workloadRecords(in: record.service.namespace), to: record) }
     // A node that serves a remembered state has a release before it has the log.
-    guard local.isSplitting || records(in: cluster.view).contains(where: \.release.phase.isUnderWay) else {
+    guard local.isSplitting || !underWay.isEmpty else {
       openStep = nil
       return .never
     }
     let step = CallSeriesSteps.step(at: cluster.clock.milliseconds()).number
     if let ended = exchange(&openStep, with: step), ended != step {
-      await countUnanswered()
+      await collectCounts()
       local.close(step: ended)
       let now = local.stopped.map(\.service)
       if exchange(&stopped, with: now) != now { await refreshSnapshot() }

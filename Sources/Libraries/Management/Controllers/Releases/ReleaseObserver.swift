@@ -12,8 +12,12 @@ import Traffic
 /// Gathers the facts of a release from the cluster, and has the core decide. Any control node can, and sees what the leader sees.
 public struct ReleaseObserver: Sendable {
   private let cluster: any ClusterAccess
+  private let errors: @Sendable () async -> [StandingError]
 
-  package init(_ cluster: any ClusterAccess) { self.cluster = cluster }
+  package init(_ cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [StandingError]) {
+    self.cluster = cluster
+    self.errors = errors
+  }
 
   /// - Parameter callers: the nodes to ask; nil: all.
   public func decide(
@@ -42,6 +46,12 @@ public struct ReleaseObserver: Sendable {
     for (node, report) in answers { facts.reports[node.string] = report }
     // Nobody waits for a node that has been forgotten.
     facts.silent = Set(view.control.trust.anchors.map(\.node.string)).subtracting(facts.reports.keys)
+    let decision = ReleaseDecision(record.release, plan, facts)
+    // A look at the whole mesh asks every node for all of its calls.
+    guard decision.release.phase == .succeeded, !plan.skipsAnalysis else { return decision }
+    facts.errors = await errors()
+    facts.service = record.id
+    facts.candidates = Set(Self.candidates(of: record, in: view).map(\.key))
     return ReleaseDecision(record.release, plan, facts)
   }
 

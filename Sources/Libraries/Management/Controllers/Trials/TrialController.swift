@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Inspection
 import Membership
 import MeshActors
 import MeshObjects
@@ -16,13 +17,15 @@ package actor TrialController: NodeComponent {
   private static let writeTimeout: Duration = .seconds(5)
 
   private let cluster: any ClusterAccess
+  private let errors: @Sendable () async -> [StandingError]
   private let report: Report
   /// With the entry that began its trial.
   private var current: (beginning: LogIndex?, judge: TrialJudge?) = (nil, nil)
   private var nextRound: ContinuousClock.Instant = .now
 
-  package init(cluster: any ClusterAccess, report: @escaping Report) {
+  package init(cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [StandingError], report: @escaping Report) {
     self.cluster = cluster
+    self.errors = errors
     self.report = report
   }
 
@@ -46,8 +49,11 @@ package actor TrialController: NodeComponent {
     let answers = await cluster.ask(judge.questions)
     let view = cluster.view
     let gone = Set(view.members.filter { !$0.state.isLive }.map(\.name))
-    let ruling = judge.rule(on: answers, gone: gone, view.control, at: EventLoop.monotonicNow())
+    var ruling = judge.rule(on: answers, gone: gone, view.control, at: EventLoop.monotonicNow())
     current.judge = judge
+    if ruling.decision == .promote, let began = records.runningStatus?.began {
+      ruling = judge.objection(among: await errors(), since: began) ?? ruling
+    }
     // What has failed is ruled again in the next round.
     if !Task.isCancelled { try? await carryOut(ruling, of: judge.trial) }
     nextRound = .now + Self.pause

@@ -96,7 +96,8 @@ package struct TrialParticipant: NodeComponent {
       try? await Task.sleep(for: end - EventLoop.monotonicNow())
       await traffic.catchUp()
       let unanswered = await traffic.newlyUnansweredRequests()
-      counts.with { $0.closeSteps(unanswered: unanswered, at: $1) }
+      let outlasting = isTrialNode ? await traffic.pairs(outlasting: trial) : []
+      counts.with { $0.closeSteps(unanswered: unanswered, outlasting: outlasting, at: $1) }
     }
     if isTrialNode {
       try? await Task.sleep(until: deadline)

@@ -51,11 +51,16 @@ public struct TrialPlanner: Sendable {
     let questions = Dictionary(uniqueKeysWithValues: view.aliveNodes.map { ($0, TrialQuestion(about: scope)) })
     let answers = await cluster.ask(questions)
     do throws(TrialSelection.Refusal) {
-      return Trial(
+      var trial = Trial(
         number: TrialRecords(control).nextNumber, seconds: seconds,
         on: try TrialSelection(named: named, among: answers, control),
         scope: scope,
         objects: changed.map { Trial.Object(ObjectPut(key: RecordKey($0.key), bytes: $0.canonical), over: control) })
+      let new = WrittenTimeouts(in: changed)
+      let old = WrittenTimeouts(in: replaced)
+      trial.limitsResponses = !new.ofResponses.isSubset(of: old.ofResponses)
+      trial.limitsConnections = !new.ofConnections.isSubset(of: old.ofConnections)
+      return trial
     } catch { throw MeshError(.invalid, error.reason) }
   }
 

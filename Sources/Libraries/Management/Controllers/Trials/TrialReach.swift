@@ -18,8 +18,12 @@ struct TrialReach {
 
   func scope(of objects: [MeshObject]) -> TrialScope { TrialScope(objects.flatMap(patterns)) }
 
+  static func spec(of object: MeshObject) -> JSONValue {
+    (try? JSONValue(parsing: object.canonical, limits: json))?["spec"] ?? .null
+  }
+
   private func patterns(of object: MeshObject) -> [Pattern] {
-    let spec = (try? JSONValue(parsing: object.canonical, limits: Self.json))?["spec"] ?? .null
+    let spec = Self.spec(of: object)
     let namespace = object.key.namespace
     switch object.key.kind {
     case .authorizationPolicy, .peerAuthentication, .requestAuthentication, .wasmPlugin, .trafficExtension, .telemetry:

@@ -2,7 +2,7 @@
 import { ask, Ended, enter } from './api.js'
 import { h, render } from './dom.js'
 import { count, lasting, rate, when } from './format.js'
-import { icon, levels } from './parts.js'
+import { icon, levels, steady } from './parts.js'
 import { place, to } from './place.js'
 import { finder } from './finder.js'
 import { drawWith, keep, keyOf, redraw, state } from './state.js'
@@ -44,7 +44,7 @@ function verdict() {
   if (!now) return h('div', { class: 'verdict' })
   // Consequences stand right below their cause.
   const [first, ...more] = now.problems.flatMap(problem => [problem, ...problem.consequences.map(other => ({ ...other, text: `As a result: ${other.text}`, remedy: null }))])
-  if (!first) return h('div', { class: 'verdict' }, h('p', { class: 'said' }, icon('fine'), h('strong', null, 'Nothing is wrong.'),
+  if (!first) return h('div', { class: 'verdict' }, h('p', { class: 'said' }, icon('fine'), h('strong', null, 'No problem found.'),
     h('span', { class: 'facts' }, `${count(now.services, 'service')} on ${count(now.nodes, 'node')}, ${rate(now.rate)} come in, revision ${now.revision}`)))
   const words = problem => problem.remedy ? `${problem.text}; ${problem.remedy}` : problem.text
   const line = problem => [icon(levels[problem.level]), h('strong', { title: words(problem) }, words(problem)), h('span', { class: 'facts' }, lasting(problem.since))]
@@ -65,7 +65,7 @@ function frame(content) {
         onclick: () => { state.paused = !state.paused; redraw() } }, state.paused ? 'Paused' : 'Live')),
     h('div', { key: 'verdict', class: 'holder' }, verdict(), now?.trial ? h('p', { class: 'trial', title: now.trial }, now.trial) : null),
     h('main', { key: 'main', id: 'main', class: `${(state.shown || state.place).view} ${state.lost ? 'stale' : ''}` }, content),
-    h('p', { key: 'told', class: 'told', role: 'status' }, state.lost ? '' : now ? now.problems[0]?.text || 'Nothing is wrong' : ''),
+    h('p', { key: 'told', class: 'told', role: 'status' }, state.lost ? '' : now ? announced(now.problems[0]) : ''),
   ]
 }
 
@@ -85,6 +85,9 @@ function draw() {
   if (ready && drawnAt !== null && drawnAt !== state.place.view) document.querySelector('h1')?.focus({ preventScroll: true })
   if (ready && drawnAt !== state.place.view) { drawnAt = state.place.view; scrollTo(0, 0) }
 }
+
+// A screen reader says a problem once, and not again whenever the numbers in its sentence change.
+const announced = problem => steady('told', `${problem?.code} ${problem?.link}`, () => problem?.text || 'No problem found', Infinity)
 
 function measure() {
   state.width = document.documentElement.clientWidth

@@ -46,10 +46,11 @@ export const service = {
             cells: [one.from, one.into, reasonOf(one), h('code', { title: one.detail }, one.detail), one.minute, one.all] })))) : null,
       s.kind === 'service' && !s.release?.isUnderWay ? versions(s) : null,
       s.kind === 'service' && !s.isTCP ? h('section', { key: 'routes' }, h('h2', null, 'Routes in force'), routes(s)) : null,
+      s.routes.length && !s.isTCP ? byRoute(s.routes) : null,
       s.endpoints.length ? h('section', { key: 'endpoints' }, h('h2', null, 'Endpoints'),
-        table('Endpoints', ['Endpoint', 'Version', 'Node', 'Reached by', 'Health', [calls, 'number'], ['Failures', 'number'], ...s.isTCP ? [] : [['p99', 'number']]],
-          s.endpoints.map(e => ({ key: e.address, level: e.level,
-            cells: [h('code', null, e.address), e.version, h('a', { href: to('nodes', { node: e.node }) }, e.node), e.via, e.health, rate(e.rate), percent(e.failed),
+        table('Endpoints', ['Workload', 'Address', 'Version', 'Node', 'Reached by', 'Health', [calls, 'number'], ['Failures', 'number'], ...s.isTCP ? [] : [['p99', 'number']]],
+          s.endpoints.map(e => ({ key: `${e.address} ${e.node} ${e.name}`, level: e.level,
+            cells: [e.name || '–', h('code', null, e.address), e.version, h('a', { href: to('nodes', { node: e.node }) }, e.node), e.via, e.health, rate(e.rate), percent(e.failed),
               ...s.isTCP ? [] : [time(e.p99)]] })))) : null,
       h('div', { class: 'three', key: 'around' }, around(s),
         h('section', null, h('h2', null, 'Policies'),
@@ -71,6 +72,13 @@ function routes(s) {
     h('span', null, rule.split.map((part, n) => [n ? ', ' : '',
       h('span', { class: part.missing ? 'broken missing' : '' }, `${percent(part.percent)} to ${part.version}${part.missing ? ', which is not defined' : ''}`)])),
     h('span', { class: 'sub' }, rule.extras.join(', ')), objectLink(rule.object, rule.object))))]
+}
+
+function byRoute(list) {
+  const columns = ['Route', ...['Requests', 'Retries', 'Failed attempts', '4xx', 'p99'].map(name => [name, 'number'])]
+  return h('section', { key: 'by route' }, h('h2', null, 'Requests by route'), h('p', { class: 'sub' }, 'In the last minute, as the callers saw them.'),
+    table('Requests by route', columns, list.map(one => ({ key: `route ${one.name}`,
+      cells: [one.name || 'no rule', String(one.requests), String(one.retries), percent(one.failed), percent(one.clientErrors), time(one.p99)] }))))
 }
 
 function around(s) {

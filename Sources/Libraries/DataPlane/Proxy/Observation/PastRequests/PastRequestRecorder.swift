@@ -112,6 +112,7 @@ struct PastRequestRecorder {
     request.flags = exchange.info.flags.text
     request.details = exchange.info.details
     request.transportFailure = exchange.info.transportFailure
+    request.cause = exchange.info.cause
     request.tlsFault = exchange.info.tlsFault
     if exchange.info.isNodeLost { request.isNodeLost = true }
     if exchange.info.lacksExtendedConnect { request.lacksExtendedConnect = true }

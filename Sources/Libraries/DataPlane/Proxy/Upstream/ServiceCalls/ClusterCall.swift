@@ -100,7 +100,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     self.observer = observer
     began = worker.loop.now
     result = FinishedRequest(
-      status: 0, isGRPC: terms.isGRPC, grpcStatus: nil, flags: .downstreamConnectionTermination, duration: .zero,
+      status: 0, isGRPC: terms.isGRPC, grpcStatus: nil, flags: .downstreamConnectionTermination, duration: .zero, ended: .zero,
       requestBytes: UInt64(request.receivedBytes + body.count), responseBytes: 0, requestMessages: requestMessages,
       responseMessages: 0)
   }
@@ -351,6 +351,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     guard let target = inboundAdmission?.target else { return }
     result.duration = worker.loop.now - began
     result.responseMessages = answeredMessages.count
+    result.ended = worker.loop.now
     let flow = worker.telemetry.record(target.hop(from: source.workload, source.caller, in: state), state, result)
     worker.calls.note(
       CallRecord.Entrance(flow, port: target.port, terms.isGRPC ? .grpc : .http),

@@ -69,8 +69,7 @@ struct MapPanel {
   /// `calls`: from and to, as indices into them.
   func shape() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
-    let members = node.cluster.view.members.filter { $0.state != .left }
-    let hosts = Dictionary(members.flatMap { member in member.hosts.all.map { ($0, member.name.string) } }) { min($0, $1) }
+    let hosts = MemberHosts(node.cluster.view)
     var table = DashboardTable(shape: overview.shape)
     table.list(named: "services") { table in
       for service in overview.graph.services {
@@ -82,9 +81,7 @@ struct MapPanel {
           row.list { list in
             for version in service.versions.isEmpty ? [""] : service.versions.map(\.name) { list.text(version) }
           }
-          if service.party.kind == .outside, let host = hosts[AddressForm.unbracketed(service.party.name)] {
-            row.text(host)
-          }
+          if let host = hosts.node(of: service.party) { row.text(host) }
         }
       }
     }
@@ -100,7 +97,8 @@ struct MapPanel {
   }
 
   /// In the order of the shape that they name. `calls`: requests a second, percent that fail, p99 in milliseconds, 0 where some travel in
-  /// the clear, else 2, and the level. `services`: level, requests a second, percent that fail, p99, endpoints that answer, all,
+  /// the clear, 1 for TLS to a server outside, else 2, and the level.
+  /// `services`: level, requests a second, percent that fail, p99, endpoints that answer, all,
   /// percent by version, and where some are down the same two counts by version. `refusals`: caller, service, reason, detail, the count
   /// of the last minute and that of 15 minutes.
   func numbers() async -> HTTPResponse {
@@ -112,7 +110,7 @@ struct MapPanel {
       for (line, level) in zip(graph.lines, health.lines) {
         table.list { row in
           row.add(line.flow)
-          row.whole(line.isOpen ? 0 : 2)
+          row.whole(line.isTLS ? 1 : line.isOpen ? 0 : 2)
           row.whole(level.rawValue)
         }
       }

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Inspection
 import Membership
 import MeshActors
 import Primitives
@@ -19,6 +20,15 @@ struct HostsView: Encodable {
     var roles: [String]
     /// The grant of a worker node.
     var allow: [String]?
+  }
+  /// The calls of the last minute from one node to another.
+  struct Link: Encodable {
+    var from: String
+    var to: String
+    /// Above 0 where the network between the two is at fault, and not an application.
+    var level: Int
+    var attempts: UInt64
+    var failures: UInt64
   }
   struct Events: Encodable {
     /// Since when they are known.
@@ -48,18 +58,22 @@ struct HostsView: Encodable {
   var time: UInt64
   var revision: UInt64
   var members: [Member]
+  var links: [Link]
+  var linkCount: Int
   var certificates: [Certificate]
   var events: Events
   var sites: SitesInfo
 }
 
-/// Shows the nodes, their certificates, and the events of members and roles.
+/// Shows the nodes, their links and certificates, and the events of members and roles.
 struct NodesPanel {
   let node: NodeServices
 
   func hosts() async -> HostsView {
     async let held = node.meshTraffic.certificates()
-    let events = await node.state.overview.overview().traffic.events
+    async let breakdown = node.meshTraffic.breakdown(of: [])
+    let overview = await node.state.overview.overview()
+    let events = overview.traffic.events
     let view = node.cluster.view
     let now = node.clock.milliseconds()
     let members = await ClusterStatus(node: node).members(MemberPage(includesUnseen: true)).map { member in
@@ -80,9 +94,28 @@ struct NodesPanel {
     var spans: [NodeName: [CertificateSpan]] = await held
     // A node reports no CA of another node; this one has them all.
     spans[node.name] = await node.control.certificates.map(\.span)
+    let links = Self.links(await breakdown, overview.health.problems)
     return HostsView(
-      time: now, revision: view.control.revision.number, members: members, certificates: Self.certificates(spans),
+      time: now, revision: view.control.revision.number, members: members,
+      links: Array(links.prefix(DashboardLimits.callRowsMax)), linkCount: links.count, certificates: Self.certificates(spans),
       events: HostsView.Events(from: story.first?.time ?? now, list: story), sites: await SiteDirectory(node: node).sites())
+  }
+
+  /// Those that fail come first.
+  private static func links(_ breakdown: CallBreakdown, _ problems: [MeshProblem]) -> [HostsView.Link] {
+    let sums = breakdown.sums { $0.link }
+    let blamed = (problems + problems.flatMap(\.consequences)).compactMap { problem in
+      problem.networkLink.map { ($0, problem.level.rawValue) }
+    }
+    let levels = Dictionary(blamed) { max($0, $1) }
+    func rank(_ link: HostsView.Link) -> (Int, Int, String, String) {
+      (-link.level, link.failures > 0 ? 0 : 1, link.from, link.to)
+    }
+    return Set(sums.keys).union(levels.keys).map { link in
+      HostsView.Link(
+        from: link.from, to: link.to, level: levels[link] ?? 0, attempts: sums[link]?.attempts ?? 0,
+        failures: sums[link]?.failures ?? 0)
+    }.sorted { rank($0) < rank($1) }
   }
 
   /// Each node's own, and the authorities once.

@@ -16,6 +16,8 @@ struct ServiceView: Encodable {
     var all: Int
   }
   struct EndpointView: Encodable {
+    /// Of its workload; empty outside the mesh.
+    var name: String
     var address: String
     var version: String
     var node: String
@@ -24,6 +26,17 @@ struct ServiceView: Encodable {
     var level: Int
     var rate: Double
     var failed: Double
+    var p99: Double?
+  }
+  /// The requests of the last minute that took one route.
+  struct RouteTraffic: Encodable {
+    var name: String
+    var requests: UInt64
+    var retries: UInt64
+    /// Percent of the attempts.
+    var failed: Double
+    /// Percent of the requests.
+    var clientErrors: Double
     var p99: Double?
   }
   /// A traffic policy of the service, with the object that sets it.
@@ -52,6 +65,7 @@ struct ServiceView: Encodable {
   var versions: [Version]
   var release: ReleaseInfo?
   var rules: [ServiceRule]
+  var routes: [RouteTraffic]
   var endpoints: [EndpointView]
   var policies: [Policy]
   var ignored: [Ignored]
@@ -68,6 +82,7 @@ struct ServicePanel {
     guard let index = overview.graph.index(of: id) else { return nil }
     async let histories = node.meshTraffic.history(of: id)
     async let rules = node.meshTraffic.rules(of: id)
+    async let calls = node.meshTraffic.breakdown(of: [id])
     async let latest = RequestsPanel(node: node).failures(of: id)
     async let release = Releases(node: node, client: nil).info(of: id)
     let places = overview.endpoints.places[id] ?? []
@@ -80,6 +95,9 @@ struct ServicePanel {
     let numbers = service.callers.isEmpty ? sums[1] : sums[0]
     let shares = overview.graph.shares(of: index)
     let received = await receivedRequests
+    let breakdown = await calls
+    let byReplica = breakdown.sums { $0.called == service.party ? [$0.replica, $0.toNode] : nil }
+    let problems = ServiceProblems(of: id, in: overview.health)
     return ServiceView(
       id: id, name: service.party.name, kind: "\(service.party.kind)", host: known?.host ?? service.party.name,
       port: known?.ports.first?.number
@@ -91,8 +109,8 @@ struct ServicePanel {
         ServiceView.Version(
           name: version.name, share: DashboardTable.short(share), up: version.endpointsUp,
           all: overview.endpoints.count(of: id, version: version.name))
-      }, release: await release, rules: await rules,
-      endpoints: places.map { endpoint($0, of: id, received[$0.workload], overview) },
+      }, release: await release, rules: await rules, routes: Self.routes(to: service.party, breakdown),
+      endpoints: places.map { endpoint($0, of: id, received[$0.workload], byReplica, problems, overview) },
       policies: known.flatMap { service in snapshot.map { Self.policies(of: service, $0) } } ?? [],
       ignored: await ignored(known?.host), failures: await latest)
   }
@@ -110,15 +128,33 @@ struct ServicePanel {
     }
   }
 
+  private static func routes(to party: CallParty, _ breakdown: CallBreakdown) -> [ServiceView.RouteTraffic] {
+    let all = breakdown.sums { $0.called == party ? $0.route : nil }.map { name, totals in
+      ServiceView.RouteTraffic(
+        name: name, requests: totals.requests, retries: totals.retries, failed: totals.failedPercent,
+        clientErrors: totals.clientErrorPercent, p99: totals.durations.percentile(0.99).map(DashboardTable.short))
+    }
+    func rank(_ route: ServiceView.RouteTraffic) -> (Int, String) { (route.failed > 0 ? 0 : 1, route.name) }
+    return Array(all.sorted { rank($0) < rank($1) }.prefix(DashboardLimits.callRowsMax))
+  }
+
   private func endpoint(
-    _ place: ServiceEndpoints.Place, of id: String, _ received: ReceivedRequests?, _ overview: MeshOverview
+    _ place: ServiceEndpoints.Place, of id: String, _ received: ReceivedRequests?, _ byReplica: [[String]: CallTotals],
+    _ problems: ServiceProblems, _ overview: MeshOverview
   ) -> ServiceView.EndpointView {
     let ejected = overview.traffic.ejected[MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address)] ?? []
+    let name = String(place.workload.prefix { $0 != "@" }.split(separator: "/").last ?? "")
+    let health = ejected.isEmpty ? place.health.rawValue : "ejected by \(ejected.sorted().joined(separator: ", "))"
+    let isUp = place.health == .healthy && ejected.isEmpty
+    let level: HealthLevel = problems.blamed[place.workload] ?? (isUp ? .usual : .atRisk)
+    // Only the callers' nodes know of the attempts that never arrived.
+    let sent = byReplica[[name.isEmpty ? place.address : name, place.node?.string ?? ""]]
     return ServiceView.EndpointView(
-      address: place.address, version: place.version, node: place.node?.string ?? "", via: place.via,
-      health: ejected.isEmpty ? place.health.rawValue : "ejected by \(ejected.sorted().joined(separator: ", "))",
-      level: place.health == .healthy && ejected.isEmpty ? 0 : 1, rate: DashboardTable.short(received?.rate ?? 0),
-      failed: DashboardTable.short((received?.failedShare ?? 0) * 100), p99: received?.p99.map(DashboardTable.short))
+      name: name, address: place.address, version: place.version, node: place.node?.string ?? "", via: place.via,
+      health: isUp ? problems.remark(on: place.workload) ?? health : health,
+      level: level.rawValue, rate: DashboardTable.short(received?.rate ?? 0),
+      failed: sent?.failedPercent ?? DashboardTable.short((received?.failedShare ?? 0) * 100),
+      p99: received?.p99.map(DashboardTable.short))
   }
 
   /// Changes of objects that carry the service's name.

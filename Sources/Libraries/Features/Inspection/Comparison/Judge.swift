@@ -1,24 +1,5 @@
 import Primitives
 
-/// Requests, and those among them that failed.
-public struct Tally: Hashable, Sendable, Codable {
-  public var requests: UInt64
-  public var failures: UInt64
-
-  public init(requests: UInt64 = 0, failures: UInt64 = 0) {
-    self.requests = requests
-    self.failures = failures
-  }
-
-  public mutating func add(_ other: Tally) {
-    requests &+= other.requests
-    failures &+= other.failures
-  }
-
-  /// `3 of 120`
-  public var failedText: String { "\(failures) of \(requests)" }
-}
-
 /// Decides whether a candidate, such as a canary, fails more often than its baseline and than a limit.
 ///
 /// It is a sequential test (CUSUM): each closed step adds the log-likelihood ratio of "the candidate is `r` times worse" to a sum
@@ -53,16 +34,15 @@ public struct Judge: Hashable, Sendable, Codable {
   public mutating func observe(candidate: Tally, baseline: Tally, limit: Double = Judge.defaultLimit) {
     self.candidate.add(candidate)
     self.baseline.add(baseline)
-    // A TCP connection may fail in a later step than it was opened in.
     let failed = Double(candidate.failures)
     let othersFailed = Double(baseline.failures)
-    let requests = max(Double(candidate.requests), failed)
-    let others = max(Double(baseline.requests), othersFailed)
+    let requests = candidate.size
+    let others = baseline.size
     guard requests > 0 else { return }
     let share = requests / (requests + others)
     for (index, ratio) in zip(sums.indices, Self.ratios) {
-      let evidence = failed * Self.logarithm(ratio)
-      let worse = evidence - (failed + othersFailed) * Self.logarithm(1 - share + ratio * share)
+      let evidence = failed * Tally.logarithm(ratio)
+      let worse = evidence - (failed + othersFailed) * Tally.logarithm(1 - share + ratio * share)
       let over = evidence - requests * limit * (ratio - 1)
       sums[index].worse = max(0, sums[index].worse + min(Self.stepDoubtMax, worse))
       sums[index].over = max(0, sums[index].over + min(Self.stepDoubtMax, over))
@@ -89,18 +69,5 @@ public struct Judge: Hashable, Sendable, Codable {
     }
     candidate = Tally(requests: try reader.varint(), failures: try reader.varint())
     baseline = Tally(requests: try reader.varint(), failures: try reader.varint())
-  }
-
-  /// The natural logarithm of a number from 1 on. Basic arithmetic alone gives the same bits on every host, which libm does not
-  /// promise, and a successor has to reach the sums of its predecessor.
-  private static func logarithm(_ value: Double) -> Double {
-    let ratio = (value.significand - 1) / (value.significand + 1)
-    var series = 0.0
-    var divisor = 33.0
-    while divisor > 0 {
-      series = series * ratio * ratio + 1 / divisor
-      divisor -= 2
-    }
-    return Double(value.exponent) * 0.693_147_180_559_945_3 + 2 * ratio * series
   }
 }

@@ -1,0 +1,86 @@
+import Primitives
+
+/// How a call has ended, with all that the proxy knows of the reason.
+public struct CallResult: Hashable, Sendable {
+  public enum Kind: UInt8, Sendable {
+    /// A request with its last attempt.
+    case request
+    /// An attempt of a request or a connection, after which another one was made.
+    case retriedAttempt
+    /// Every opaque connection counts when it begins, since it may last for days.
+    case connectionOpened
+    /// It counts again at its end, when its outcome is known.
+    case connectionEnded
+    /// A request that has had no response for long, and still waits.
+    case waiting
+    /// The TLS handshake of a gateway's client.
+    case handshake
+    /// An open connection has moved bytes, which keeps its pair in the graph.
+    case connectionUsed
+  }
+
+  public var kind: Kind
+  /// 0 where no response was sent.
+  public var status: UInt16
+  public var grpcStatus: UInt8?
+  public var flags: ResponseFlags
+  /// Set where the proxy, or that of the called workload, knows more than the flags say.
+  public var cause: CallCause?
+
+  public init(_ kind: Kind, status: UInt16 = 0, grpcStatus: UInt8? = nil, flags: ResponseFlags = [], cause: CallCause? = nil) {
+    self.kind = kind
+    self.status = status
+    self.grpcStatus = grpcStatus
+    self.flags = flags
+    self.cause = cause
+  }
+
+  public var isOpaque: Bool { kind == .connectionOpened || kind == .connectionEnded || kind == .connectionUsed }
+
+  public var outcome: CallOutcome {
+    // Anybody can fail a handshake, as anybody can ask for a page that does not exist.
+    if kind == .handshake { return cause == nil ? .succeeded : .refused }
+    let byFlags = CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags, isOpaque: isOpaque)
+    return switch cause {
+    case nil, .heldByNode, .idleTimeout: byFlags
+    case .unfinishedUpload: .succeeded
+    case .callerLeft: .abandoned
+    case .refusedByMesh where byFlags.failure == nil: .refused
+    case let cause?: .failed(cause)
+    }
+  }
+
+  public var answer: AnswerClass {
+    switch outcome {
+    case .succeeded: AnswerClass(status: status, grpcStatus: grpcStatus, isFailed: false)
+    case .refused: .rejection
+    case .abandoned, .failed: .failure
+    }
+  }
+
+  /// The one cause that people are told.
+  public var reason: CallCause {
+    switch outcome {
+    case .failed(let cause): cause
+    case .abandoned: cause ?? .callerLeft
+    case .succeeded, .refused: cause ?? CallOutcome.cause(in: flags) ?? .application
+    }
+  }
+
+  // MARK: Packed
+
+  public var packed: UInt64 {
+    let ofResponse = UInt64(status & 0x3FF) << 8 | UInt64(grpcStatus ?? .max)
+    return UInt64(kind.rawValue) << 58 | UInt64(cause?.rawValue ?? 0) << 50 | ofResponse << 32 | UInt64(flags.rawValue)
+  }
+
+  /// Nil for a kind of a later version.
+  public init?(packed: UInt64) {
+    guard let kind = Kind(rawValue: UInt8(packed >> 58)) else { return nil }
+    let grpcStatus = UInt8(truncatingIfNeeded: packed >> 32)
+    self.init(
+      kind, status: UInt16(packed >> 40 & 0x3FF), grpcStatus: grpcStatus == .max ? nil : grpcStatus,
+      flags: ResponseFlags(rawValue: UInt32(truncatingIfNeeded: packed)),
+      cause: CallCause(rawValue: UInt8(truncatingIfNeeded: packed >> 50)))
+  }
+}

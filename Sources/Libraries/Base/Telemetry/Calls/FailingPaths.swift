@@ -1,0 +1,75 @@
+import Primitives
+
+/// The paths at which requests have failed lately. Only those are counted apart, so clients cannot multiply the counts, and the
+/// requests to a service without failures pay nothing.
+public struct FailingPaths: Sendable {
+  /// Stands for the remaining paths of a service that has failing ones.
+  public static let others: String = "*"
+
+  private struct Path: Sendable {
+    let key: UInt64
+    let text: String
+    var failedAt: Instant
+  }
+
+  private var byService: [UInt32: [Path]] = [:]
+  /// A bit for each of these services, which spares most others the search.
+  private var mask: UInt64 = 0
+
+  public init() {}
+
+  @inlinable public static func mayHaveFailed(_ status: UInt16, _ grpcStatus: UInt8?) -> Bool {
+    status >= 500 || status == 0 || grpcStatus ?? 0 != 0
+  }
+
+  public func mayWatch(_ flow: FlowID) -> Bool { mask &>> flow.service & 1 != 0 }
+
+  /// Returns the name under which a request is counted. A path's first failure is not counted under it, since its earlier
+  /// successes were not either.
+  public mutating func name(
+    of flow: FlowID, _ bytes: Span<UInt8>, method: Range<Int>, path: Range<Int>, hasFailed: Bool, at now: Instant
+  ) -> (key: UInt64, text: String) {
+    var hash = CallHash(1)
+    hash.add(bytes.extracting(method))
+    Self.visitSegments(of: path, in: bytes) { hash.add(bytes.extracting($0.kept)) }
+    let known = byService[flow.service] ?? []
+    if let index = known.firstIndex(where: { $0.key == hash.value }) {
+      if hasFailed { byService[flow.service]?[index].failedAt = now }
+      return (hash.value, known[index].text)
+    }
+    if hasFailed, known.count < TelemetryLimits.failingPathsMax {
+      byService[flow.service] = known + [Path(key: hash.value, text: Self.text(bytes, method, path), failedAt: now)]
+      mask |= 1 &<< flow.service
+    }
+    return known.isEmpty ? (0, "") : (1, Self.others)
+  }
+
+  public mutating func forgetRecovered(at now: Instant) {
+    byService = byService.mapValues { $0.filter { now - $0.failedAt < TelemetryLimits.failingPathMemory } }
+      .filter { !$0.value.isEmpty }
+    mask = byService.keys.reduce(0) { $0 | 1 &<< $1 }
+  }
+
+  private static func visitSegments(of path: Range<Int>, in bytes: Span<UInt8>, _ body: (PathSegment) -> Void) {
+    var start = path.lowerBound + 1
+    for _ in 0..<TelemetryLimits.callSegmentsMax where start <= path.upperBound {
+      var end = start
+      while end < path.upperBound, bytes[end] != ASCII.slash { end += 1 }
+      body(PathSegment(bytes, start..<end))
+      start = end + 1
+    }
+  }
+
+  /// `GET /items/{*}`
+  private static func text(_ bytes: Span<UInt8>, _ method: Range<Int>, _ path: Range<Int>) -> String {
+    var text: [UInt8] = []
+    for index in method.prefix(TelemetryLimits.callSegmentBytesMax) { text.append(bytes[index]) }
+    text.append(ASCII.space)
+    visitSegments(of: path, in: bytes) { segment in
+      text.append(ASCII.slash)
+      if segment.isValue { text += PathSegment.value.utf8 }
+      for index in segment.kept { text.append(bytes[index]) }
+    }
+    return String(decoding: text, as: UTF8.self)
+  }
+}

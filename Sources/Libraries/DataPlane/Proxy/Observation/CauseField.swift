@@ -1,0 +1,17 @@
+import HTTPCodec
+import Primitives
+import Telemetry
+
+/// Tells the caller's node why the workload's node has answered in place of the application.
+///
+/// The field is `x-mesh-source`, which nodes of all versions remove from responses. So no application can forge it, and no client sees it.
+enum CauseField {
+  static func write(_ cause: CallCause, to headers: inout HeaderBlock) {
+    headers.set(Names.meshSource, number: UInt64(cause.rawValue))
+  }
+
+  static func read(_ headers: borrowing HeaderBlock) -> CallCause? {
+    guard let value = headers.value(.meshSource), let number = parseDecimal(headers.copy(value), max: 255) else { return nil }
+    return CallCause(rawValue: UInt8(clamping: number))
+  }
+}

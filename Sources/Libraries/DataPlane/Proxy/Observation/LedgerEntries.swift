@@ -1,0 +1,128 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+/// What a worker has counted since it was last asked.
+public struct WorkerCalls: Sendable {
+  public let ledger: CallLedger
+  /// It has the labels of the ledger's flows.
+  public let reading: MetricsReading
+
+  init(takenFrom worker: Worker) {
+    for exchange in UnansweredRequests.all(at: worker) { RequestEntry(exchange: exchange).countWait() }
+    worker.telemetry.failingPaths.forgetRecovered(at: worker.loop.now)
+    ledger = exchange(&worker.telemetry.ledger, with: CallLedger())
+    reading = worker.telemetry.metrics.reading
+  }
+}
+
+/// Enters a request in its worker's ledger, on the side of its caller.
+struct RequestEntry {
+  let exchange: Exchange
+
+  @inline(__always) func count(_ flow: FlowID, _ result: CallResult, nanoseconds: UInt64) {
+    if FailingPaths.mayHaveFailed(result.status, result.grpcStatus) || exchange.worker.telemetry.failingPaths.mayWatch(flow) {
+      return countByPath(flow, result, nanoseconds: nanoseconds)
+    }
+    exchange.worker.telemetry.ledger.count(flow, result, nanoseconds: nanoseconds, at: exchange.now, wayKey: wayKey) {
+      way(path: "")
+    }
+  }
+
+  @inline(never) private func countByPath(_ flow: FlowID, _ result: CallResult, nanoseconds: UInt64) {
+    let bytes = exchange.head.headers.bytes
+    let hasWaited = Double(nanoseconds) / 1_000_000 >= CallOutcome.abandonedAfterMilliseconds
+    let mayBeOfPath = result.outcome.failure?.isOfApplication ?? (result.outcome == .abandoned && hasWaited)
+    let path = exchange.worker.telemetry.failingPaths.name(
+      of: flow, bytes.span, method: exchange.head.methodName, path: exchange.head.path,
+      hasFailed: mayBeOfPath,
+      at: exchange.now)
+    exchange.worker.telemetry.ledger.count(flow, result, nanoseconds: nanoseconds, at: exchange.now, wayKey: wayKey ^ path.key)
+    {
+      way(path: path.text)
+    }
+  }
+
+  /// Counts an attempt that is followed by another.
+  func count(retried outcome: AttemptOutcome) {
+    guard exchange.peers.sourceLocal != nil else { return }
+    var result = CallResult(.retriedAttempt, cause: exchange.info.cause)
+    switch outcome {
+    case .response(let response):
+      result.status = response.status
+      result.grpcStatus = response.grpcStatus
+    case .perTryTimeout: result.cause = result.cause ?? .timeout
+    // A workload that leaves, or a connection that is being replaced, has not failed.
+    case .notProcessed: guard result.cause?.isOfConnecting == true else { return }
+    case .connectFailed, .reset, .nodeLost: break
+    }
+    count(sourceFlow, result, nanoseconds: exchange.now.nanoseconds &- exchange.attempt.began.nanoseconds)
+  }
+
+  fileprivate func countWait() {
+    guard !exchange.timers.isWaitingForEndpoint else { return }
+    let time = exchange.now.nanoseconds &- exchange.info.began.nanoseconds
+    let result = CallResult(
+      .waiting, flags: exchange.info.flags, cause: [.sending, .responding].contains(exchange.phase) ? nil : .heldByNode)
+    if exchange.peers.sourceLocal != nil {
+      count(sourceFlow, result, nanoseconds: time)
+    } else if let hop = exchange.peers.inbound?.hop(from: exchange.peers.source, exchange.caller, in: exchange.state) {
+      exchange.worker.telemetry.count(received: hop, exchange.state, result, nanoseconds: time, at: exchange.now)
+    }
+  }
+
+  private var sourceFlow: FlowID { exchange.worker.telemetry.flow(exchange.sourceHop, exchange.state) }
+
+  @inline(__always) private var wayKey: UInt64 {
+    let route = exchange.routing.plan.route.map { $0.port << 36 ^ $0.virtualHost << 16 ^ $0.route } ?? -1
+    return (exchange.attempt.ticket?.key ?? 0) &* 0x9E37_79B9_7F4A_7C15 &+ UInt64(truncatingIfNeeded: route)
+  }
+
+  @inline(never) private func way(path: String) -> CallWay {
+    var way = CallWay(
+      from: exchange.peers.source, to: exchange.attempt.endpoint, of: exchange.routing.cluster, exchange.snapshot)
+    way.route = exchange.route?.origin?.description ?? ""
+    way.path = path
+    return way
+  }
+}
+
+/// Enters an opaque connection in its worker's ledger.
+struct ConnectionEntry {
+  let forwarding: TCPForwarding
+
+  func count(_ kind: CallResult.Kind) {
+    let result =
+      kind == .connectionOpened ? CallResult(kind) : CallResult(kind, flags: forwarding.flags, cause: forwarding.cause)
+    let worker = forwarding.worker
+    if kind != .retriedAttempt, let hop = forwarding.workloadHop {
+      worker.telemetry.count(received: hop, forwarding.state, result, nanoseconds: 0, at: forwarding.now)
+    }
+    guard forwarding.routeInput.sourceLocal != nil else { return }
+    let endpoint = forwarding.endpoint ?? forwarding.failedEndpoint
+    let flow = worker.telemetry.flow(forwarding.sourceHop(to: endpoint), forwarding.state)
+    worker.telemetry.ledger.count(flow, result, nanoseconds: 0, at: forwarding.now, wayKey: endpoint?.key ?? 0) {
+      CallWay(from: forwarding.routeInput.source, to: endpoint, of: forwarding.clusterIndex, forwarding.snapshot)
+    }
+  }
+}
+
+extension CallWay {
+  init(from source: WorkloadIndex?, to destination: WorkloadIndex?, _ snapshot: MeshSnapshot) {
+    self.init()
+    if let source, snapshot.workloads.indices.contains(source) { fromNode = snapshot.workloads[source].shownNode }
+    guard let destination, snapshot.workloads.indices.contains(destination) else { return }
+    toNode = snapshot.workloads[destination].shownNode
+    replica = snapshot.workloads[destination].name
+  }
+
+  fileprivate init(from source: WorkloadIndex?, to endpoint: Endpoint?, of cluster: ClusterIndex?, _ snapshot: MeshSnapshot) {
+    self.init(from: source, to: endpoint?.workload, snapshot)
+    guard replica.isEmpty else { return }
+    replica = endpoint.map { AddressForm.hostPort($0.address, $0.port) } ?? ""
+    if let cluster, snapshot.clusters.indices.contains(cluster) { isTLS = !snapshot.clusters[cluster].tls.isPlainOutside }
+  }
+}

@@ -1,0 +1,106 @@
+import Primitives
+import Telemetry
+
+/// A set of calls: their classes, and how long they took.
+public struct AnswerCounts: Hashable, Sendable, Codable {
+  public var successes: UInt64 = 0
+  public var redirects: UInt64 = 0
+  public var rejections: UInt64 = 0
+  /// All other calls, also those whose caller gave up.
+  public var failures: UInt64 = 0
+  /// Of the calls that are no failures.
+  public var durations: DurationCounts = .init()
+
+  public init(
+    successes: UInt64 = 0, redirects: UInt64 = 0, rejections: UInt64 = 0, failures: UInt64 = 0,
+    durations: DurationCounts = DurationCounts()
+  ) {
+    self.successes = successes
+    self.redirects = redirects
+    self.rejections = rejections
+    self.failures = failures
+    self.durations = durations
+  }
+
+  public init(_ answer: AnswerClass, count: UInt64, durations: DurationCounts = DurationCounts()) {
+    switch answer {
+    case .success: successes = count
+    case .redirect: redirects = count
+    case .rejection: rejections = count
+    case .failure: failures = count
+    }
+    if answer != .failure { self.durations = durations }
+  }
+
+  /// A connection counts when it opens, and once more if it ends badly. Only requests have durations.
+  public init(comparing result: CallResult, count: UInt64, durations: DurationCounts) {
+    let isCall =
+      result.kind == .connectionEnded
+      ? result.answer != .success : [.request, .retriedAttempt, .connectionOpened].contains(result.kind)
+    self.init(result.answer, count: isCall ? count : 0, durations: result.kind == .request ? durations : DurationCounts())
+  }
+
+  /// Of calls about which no more is known.
+  public init(_ tally: Tally) { self.init(successes: tally.inverse.failures, failures: tally.failures) }
+
+  /// Nodes of earlier versions send no `failures`.
+  public init(from decoder: any Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    successes = try fields.decode(UInt64.self, forKey: .successes)
+    redirects = try fields.decode(UInt64.self, forKey: .redirects)
+    rejections = try fields.decode(UInt64.self, forKey: .rejections)
+    failures = try fields.decodeIfPresent(UInt64.self, forKey: .failures) ?? 0
+    durations = try fields.decode(DurationCounts.self, forKey: .durations)
+  }
+
+  public var total: UInt64 { successes &+ redirects &+ rejections &+ failures }
+
+  /// The same calls if none had failed.
+  var withoutFailures: AnswerCounts {
+    AnswerCounts(successes: successes &+ failures, redirects: redirects, rejections: rejections, durations: durations)
+  }
+
+  public mutating func add(_ other: AnswerCounts) {
+    successes &+= other.successes
+    redirects &+= other.redirects
+    rejections &+= other.rejections
+    failures &+= other.failures
+    durations.add(other.durations)
+  }
+
+  /// `; median latency 7 ms on v2, 6 ms on v1`; empty where the candidate has no durations.
+  public func latency(_ place: String, beside baseline: AnswerCounts, _ otherPlace: String) -> String {
+    func text(_ milliseconds: Double) -> String { milliseconds < 1 ? "under 1 ms" : "\(Int(milliseconds.rounded())) ms" }
+    guard let own = durations.percentile(0.5) else { return "" }
+    return "; median latency \(text(own)) \(place)"
+      + (baseline.durations.percentile(0.5).map { ", \(text($0)) \(otherPlace)" } ?? "")
+  }
+
+  /// What is worse than in the baseline by more than chance makes usual, however little; each with `; ` before it.
+  public func differences(_ place: String, beside baseline: AnswerCounts, _ otherPlace: String) -> String {
+    var sentences: [String] = []
+    for kind in Regression.allCases {
+      let (own, usual) = kind.tallies(self, baseline)
+      let sentence = "; \(kind.sentence(self, place, beside: baseline, otherPlace))"
+      if own.evidence(beside: usual) >= Judge.stepDoubtMax, !sentences.contains(sentence) { sentences.append(sentence) }
+    }
+    return sentences.joined()
+  }
+
+  /// Without `failures`, which a record has in another place.
+  func encode(to writer: inout ByteWriter) {
+    for count in [successes, redirects, rejections] { writer.varint(count) }
+    writer.count(durations.counts.count)
+    for count in durations.counts { writer.varint(count) }
+  }
+
+  init(from reader: inout ByteReader, failures: UInt64) throws(ByteError) {
+    self.failures = failures
+    successes = try reader.varint()
+    redirects = try reader.varint()
+    rejections = try reader.varint()
+    var counts: [UInt64] = []
+    for _ in 0..<(try reader.count(max: reader.remaining)) { counts.append(try reader.varint()) }
+    durations = DurationCounts(counts)
+  }
+}

@@ -1,0 +1,75 @@
+import Telemetry
+
+/// The recent calls to some services, with every fact that the proxies have kept.
+public struct CallBreakdown: Hashable, Sendable {
+  /// The calls with one source and one result.
+  public struct Row: Hashable, Sendable {
+    /// The step under way and those before it, which make about a minute.
+    static let minute: Int = CallSeriesSteps.minute + 1
+    /// One more period has the rest of the 15 minutes.
+    static let periodCount: Int = minute + 1
+
+    public var source: CallSource
+    public var result: CallResult
+    /// The newest first.
+    var periods: [DurationCounts] = Array(repeating: DurationCounts(), count: periodCount)
+
+    func durations(inLast count: Int) -> DurationCounts { periods.prefix(count).reduce(into: DurationCounts()) { $0.add($1) } }
+  }
+
+  public internal(set) var rows: [Row] = []
+  var usual: [CallPair: UsualCalls] = [:]
+  /// The nodes whose rows are here.
+  var nodes: Set<String> = []
+  /// The time that the last minute's periods cover.
+  public internal(set) var seconds: Double = 60
+
+  public init() {}
+
+  public mutating func add(_ other: CallBreakdown, of node: String) {
+    // A node speaks only of the calls that have passed it.
+    rows += other.rows.filter { $0.source.link.map { $0.from == node || $0.to == node } ?? true }
+    usual.merge(other.usual) { $0.adding($1) }
+    nodes.insert(node)
+    seconds = other.seconds
+  }
+
+  public func keeping(where isKept: (CallPair) -> Bool) -> CallBreakdown {
+    var kept = self
+    kept.rows = rows.filter { isKept($0.source.pair) }
+    kept.usual = usual.filter { isKept($0.key) }
+    return kept
+  }
+
+  /// The last minute as the callers' nodes saw it.
+  public func sums<Key: Hashable>(by key: (CallSource) -> Key?) -> [Key: CallTotals] {
+    var sums: [Key: CallTotals] = [:]
+    for row in rows where !row.source.isReceived && row.result.kind != .handshake && row.result.kind != .waiting {
+      let durations = row.durations(inLast: Row.minute)
+      guard durations.total > 0, !row.source.isAtGateway, let key = key(row.source) else { continue }
+      sums[key, default: CallTotals()].add(row.result, durations)
+    }
+    return sums
+  }
+}
+
+public struct CallTotals: Hashable, Sendable {
+  /// Connections count as requests.
+  public private(set) var requests: UInt64 = 0
+  public private(set) var attempts: UInt64 = 0
+  /// Of the attempts.
+  public private(set) var failures: UInt64 = 0
+  public private(set) var rejections: UInt64 = 0
+  public private(set) var durations: DurationCounts = .init()
+
+  public init() {}
+
+  mutating func add(_ result: CallResult, _ more: DurationCounts) {
+    if result.kind == .request || result.kind == .connectionOpened { requests += more.total }
+    if result.kind != .connectionEnded { attempts += more.total }
+    if result.outcome.failure != nil { failures += more.total }
+    guard result.kind == .request else { return }
+    if result.answer == .rejection { rejections += more.total }
+    durations.add(more)
+  }
+}

@@ -1,0 +1,67 @@
+import Inspection
+import Telemetry
+
+/// Compares the calls before and behind those that a change concerns with their own past, on whatever node they are made.
+///
+/// A changed request does its harm wherever it goes, so no node is a baseline for these.
+struct TrialChain: Sendable {
+  private typealias Party = TrialPair.Party
+
+  private let scope: TrialScope
+  private let past: [TrialPair: AnswerCounts]
+  /// The calls without success just before the trial.
+  private let latest: TrialEvidence.Tallies
+  private var calls: [TrialPair: TriedCalls] = [:]
+  /// The pairs of the scope that have had requests.
+  private var changed: Set<TrialPair> = []
+
+  /// - Parameter past: of all nodes that take part.
+  init(scope: TrialScope, past: [TrialAnswer.Count]) {
+    self.scope = scope
+    self.past = past.answers()
+    latest = TrialEvidence.sum(past) { count in
+      guard let latest = count.latest, let successes = count.latestSuccesses else { return count.latest ?? Tally() }
+      return Tally(requests: latest.requests, failures: max(latest.failures, latest.requests - min(latest.requests, successes)))
+    }
+  }
+
+  /// The called ones, as `namespace/name`.
+  var changedServices: Set<String> { Set(changed.map(\.called.id)) }
+
+  mutating func observe(_ step: [TrialAnswer.Count]) {
+    for (pair, answers) in step.answers() {
+      if scope.contains(pair) {
+        if changed.count < TrialLimits.judgedPairsMax { changed.insert(pair) }
+      } else if let before = past[pair] {
+        calls[pair, default: TriedCalls()].add(step: answers, beside: before)
+      }
+    }
+  }
+
+  /// The first pair of the chain that has begun to lose its successes with the trial.
+  var regression: String? {
+    let kind = Regression.lostSuccesses
+    let worse = calls.filter { $0.value.lasting.contains(kind) }
+    guard !worse.isEmpty else { return nil }
+    let behind = reach(from: \.caller, to: \.called)
+    let before = reach(from: \.called, to: \.caller)
+    // The other end of a changed call tells nothing new.
+    let judged = Set(changed.map { [$0.caller, $0.called] })
+    for (pair, tried) in worse.sorted(by: { $0.key < $1.key }) where !judged.contains([pair.caller, pair.called]) {
+      guard behind.contains(pair.caller) || before.contains(pair.called), let usual = past[pair],
+        kind.isLikely(tried.answers, beside: usual), kind.isLarge(tried.answers, beside: AnswerCounts(latest[pair] ?? Tally()))
+      else { continue }
+      return "\(pair.text): \(kind.sentence(tried.answers, "during the trial", beside: usual, "before it"))"
+    }
+    return nil
+  }
+
+  /// The parties that the changed calls lead to, in one direction.
+  private func reach(from near: (TrialPair) -> Party, to far: (TrialPair) -> Party) -> Set<Party> {
+    let pairs = Dictionary(grouping: calls.keys, by: near)
+    var open = changed.map(far)
+    var reached = Set(open)
+    while let party = open.popLast() { open += (pairs[party] ?? []).map(far).filter { reached.insert($0).inserted } }
+    return reached
+  }
+}

@@ -1,0 +1,28 @@
+import Inspection
+
+/// The calls of one pair during a trial. It knows in which of the last steps they were worse, so that no burst drops a change.
+struct TriedCalls: Sendable {
+  private(set) var answers: AnswerCounts = .init()
+  /// Of the last steps with calls.
+  private var worse: [[Regression]] = []
+
+  mutating func add(step: AnswerCounts, beside usual: AnswerCounts) {
+    guard step.total > 0 else { return }
+    answers.add(step)
+    worse = worse.suffix(TrialLimits.stepsMin - 1) + [Regression.allCases.filter { $0.isLarge(step, beside: usual) }]
+  }
+
+  /// The ways in which most of the last steps were worse.
+  var lasting: [Regression] { Regression.allCases.filter { kind in 2 * worse.count { $0.contains(kind) } > worse.count } }
+}
+
+extension [TrialAnswer.Count] {
+  /// - Parameter withFailures: false leaves out what `Count.tally` has as failed, but not the callers that have given up.
+  func answers(withFailures: Bool = true) -> [TrialPair: AnswerCounts] {
+    reduce(into: [:]) { sums, count in
+      guard var answers = count.answers else { return }
+      answers.failures = Swift.max(answers.failures, count.tally.failures) - (withFailures ? 0 : count.tally.failures)
+      sums[count.pair, default: AnswerCounts()].add(answers)
+    }
+  }
+}

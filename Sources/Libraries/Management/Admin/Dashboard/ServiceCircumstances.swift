@@ -1,0 +1,50 @@
+import Cluster
+import Inspection
+import Membership
+import MeshActors
+import MeshCompiler
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Gathers what the registry and the configuration know of services that may have a problem.
+struct ServiceCircumstances {
+  /// A workload may take so long to start before it is missed.
+  private static let startMilliseconds: UInt64 = 30_000
+
+  let view: ClusterView
+  let endpoints: ServiceEndpoints
+
+  func add(to facts: inout MeshHealth.Facts, flapping: Set<String>) {
+    for record in ReleaseRecord.all(in: view.control) where record.release.phase == .succeeded {
+      facts.promotions[record.id] = (record.release.names.candidate, record.release.changed)
+    }
+    for service in endpoints.services where service.party.kind == .service {
+      guard service.endpointsUp < max(1, service.endpoints) || !flapping.isEmpty else { continue }
+      let id = service.party.id
+      let places = endpoints.places[id] ?? []
+      if places.isEmpty {
+        facts.emptySelectors[id] =
+          ServiceSelector(namespace: service.party.namespace, name: service.party.name, in: view.control)?.description
+      }
+      facts.hosts[id] = places.compactMap(\.node?.string)
+      let rows = places.compactMap { place in row(of: place).map { (place: place, row: $0) } }
+      let now = facts.now
+      func isYoung(_ row: WorkloadRow) -> Bool { now - min(now, row.createdAtMilliseconds) < Self.startMilliseconds }
+      for (place, row) in rows where place.health != .unreachable {
+        let name = "\(row.name) on \(place.node?.string ?? "")"
+        if row.health == .unhealthy || row.health == .starting && !isYoung(row) {
+          facts.unhealthyReplicas[id, default: []].append(name)
+        }
+        if flapping.contains(place.workload) { facts.flappingReplicas[id, default: []].append(name) }
+      }
+      if !rows.isEmpty, rows.allSatisfy({ isYoung($0.row) && $0.row.health != .healthy }) { facts.youngServices.insert(id) }
+    }
+  }
+
+  private func row(of place: ServiceEndpoints.Place) -> WorkloadRow? {
+    let names = place.workload.prefix { $0 != "@" }.split(separator: "/").compactMap { try? DNSLabel(String($0)) }
+    guard let node = place.node, names.count == 2 else { return nil }
+    return view.registry.workload(.workload(node, namespace: names[0], name: names[1]), live: [])?.row
+  }
+}

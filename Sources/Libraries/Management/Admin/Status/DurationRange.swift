@@ -1,0 +1,22 @@
+import Telemetry
+
+/// The bucket of the histogram in which a percentile lies. Nothing more exact is known of it.
+public struct DurationRange: CustomStringConvertible {
+  /// In milliseconds.
+  private let low: Double?
+  private let high: Double?
+
+  public init(around milliseconds: Double) {
+    // The last bound also stands for all that take longer.
+    let bounds = RequestMetrics.durationScale.shownBounds.dropLast()
+    low = bounds.last { $0 < milliseconds }
+    high = bounds.first { $0 >= milliseconds }
+  }
+
+  public var description: String {
+    let (unit, size): (String, Double) = (high ?? .infinity) < 1000 ? ("ms", 1) : ("s", 1000)
+    let ends = [low, high].compactMap(\.self).map { $0 / size }.map { $0 == $0.rounded() ? "\(Int($0))" : "\($0)" }
+    let sign = low == nil ? "<" : high == nil ? ">" : ""
+    return sign + ends.joined(separator: "-") + unit
+  }
+}

@@ -1,0 +1,453 @@
+"""Faults whose place is not obvious. Each sets its scene, yields for the calm time, breaks something, and waits until that has its effect."""
+
+from __future__ import annotations
+
+import dataclasses
+import errno
+import http.client
+import itertools
+import re
+import socket
+from collections.abc import Callable
+
+from diagnosis_lab import CHECKED, OUTSIDE, Authority, Scene, Steps, service
+from diagnosis_traffic import CLOSED, GAVE_UP, UNTRUSTED, Calls, answers, hangs, query, share, takes, until
+from fault_lab import TO_APP, route
+from objects import GATEWAY, GATEWAY_PORT, document
+from site_network import inside, shell
+
+BLAMES_APPLICATION: str = "(repair|start) the application|start a workload"
+BLAMES_ABSENCE: str = "start the application|start a workload|cannot reach|[Tt]he network"
+LINK: str = "n1 cannot reach n3|network from n1 to n3"
+NO_ANSWER: str = "g[ai]ven? up|no response|no answer|not answer|answers none|is slow"
+
+
+@dataclasses.dataclass(frozen=True)
+class Fault:
+    steps: Callable[[Scene], Steps]
+    # The first line of `top` has all of these patterns, and not the wrong one.
+    right: tuple[str, ...]
+    wrong: str
+    # Patterns for the first line together with its consequences.
+    below: tuple[str, ...]
+    # The service that `top` is asked about. A fault without one has a mesh of its own, with so many nodes.
+    entry: str | None
+    nodes: int
+
+    def objections(self, top: str) -> list[str]:
+        line, *rest = top.split("\n")
+        problem = "\n".join([line, *itertools.takewhile(lambda one: one.startswith("  "), rest)])
+        return [
+            *(f"the first line lacks /{one}/" for one in ("^(error|warning): ", *self.right) if not re.search(one, line)),
+            *(f"the first line says '{found[0]}'" for found in re.finditer(self.wrong, line)),
+            *(f"the first problem lacks /{one}/" for one in self.below if not re.search(one, problem)),
+        ]
+
+
+FAULTS: dict[str, Fault] = {}
+
+
+def fault(*right: str, wrong: str = BLAMES_ABSENCE, below: tuple[str, ...] = (), entry: str | None = None, nodes: int = 3) -> Callable:
+    def add(steps: Callable[[Scene], Steps]) -> None:
+        FAULTS[steps.__name__] = Fault(steps, right, wrong, below, entry, nodes)
+
+    return add
+
+
+def retry(scene: Scene, host: str, count: int) -> None:
+    scene.route(host, retries={"attempts": count, "retryOn": "5xx"})
+    # The default budget counts retries that are under way at once, and so depends on the machine's speed.
+    scene.add("DestinationRule", host, host=host, trafficPolicy={"connectionPool": {"http": {"maxRetries": 1000}}})
+
+
+def visitors(scene: Scene) -> Calls:
+    scene.app("app")
+    scene.objects += [GATEWAY, route(TO_APP)]
+    return scene.repeat(lambda: scene.lab.through_gateway(timeout=5), host=OUTSIDE)
+
+
+# One service
+
+
+@fault("^error: quota fails", "429", entry="quota")
+def only_429(scene: Scene) -> Steps:
+    app = scene.app("quota")
+    calls = scene.calls("quota")
+    yield
+    app.manner = answers(429)
+    calls.expect(20, 429)
+
+
+@fault("^error: pages fails", "404", entry="pages")
+def only_404(scene: Scene) -> Steps:
+    app = scene.app("pages", "n3")
+    calls = scene.calls("pages")
+    yield
+    app.manner = answers(404)
+    calls.expect(20, 404)
+
+
+@fault("^error: db fails .*connections", "without an answer", wrong=f"{BLAMES_ABSENCE}|idleTimeout|requests", entry="db")
+def database_closes_without_a_byte(scene: Scene) -> Steps:
+    def call() -> int:
+        with connect() as connection:
+            return query(connection)
+
+    database = scene.database("db")
+    connect = scene.connector("db")
+    calls = scene.repeat(call)
+    yield
+    database.takes_over = lambda connection: (connection.recv(1024), connection.shutdown(socket.SHUT_RDWR))
+    calls.expect(20, CLOSED)
+
+
+@fault(r"^\w+: mailer\b", f"{NO_ANSWER}|connect|health", wrong="cannot reach|[Tt]he network|answer(s with|ed) 50", entry="mailer")
+def application_stops_accepting(scene: Scene) -> Steps:
+    app = scene.app("mailer", "n3")
+    calls = scene.calls("mailer", timeout=10)
+    yield
+    app.shutdown()
+    app.hang_up()
+    calls.expect(20, GAVE_UP, 503)
+
+
+@fault(r"^\w+: invoices fails", "500", entry="invoices")
+def rarely_called_service_fails(scene: Scene) -> Steps:
+    app = scene.app("invoices")
+    calls = scene.calls("invoices", rate=1 / 20)
+    yield
+    app.manner = answers(500)
+    calls.expect(3, 500)
+
+
+@fault("^error: catalog", "health", wrong="cannot reach|[Tt]he network|selector", entry="catalog")
+def health_path_answers_404(scene: Scene) -> Steps:
+    app = scene.app("catalog", "n3", *CHECKED)
+    calls = scene.calls("catalog")
+    yield
+    app.health = answers(404)
+    calls.expect(20, 503)
+
+
+@fault("^error: wallet fails", "without an answer|reset|TLS|not valid HTTP", wrong=f"{BLAMES_ABSENCE}|answer(s with|ed) 50", entry="wallet")
+def tls_on_a_plain_port(scene: Scene) -> Steps:
+    app = scene.app("wallet", "n3")
+    calls = scene.calls("wallet")
+    yield
+    app.tls = Authority(scene.lab, "wallet-ca").server("wallet")
+    app.hang_up()
+    calls.expect(20, 502, 503)
+
+
+@fault(r"^\w+: sheets fails", "GET /export", entry="sheets")
+def one_rare_path_fails(scene: Scene) -> Steps:
+    app = scene.app("sheets")
+    web = scene.caller()
+    is_export = share(1.2)
+    calls = scene.repeat(lambda: web.get("sheets", "/export" if is_export() else "/"), rate=8)
+    yield
+    app.manner = lambda path: 500 if path == "/export" else 200
+    calls.expect(5, 500)
+
+
+@fault("^warning: geo fails .*attempts", "retries", entry="geo")
+def retries_hide_failures(scene: Scene) -> Steps:
+    app = scene.app("geo", "n3")
+    retry(scene, "geo", 10)
+    calls = scene.calls("geo", rate=3.9)
+    yield
+    app.manner = answers(503, 55)
+    until(lambda: app.served.count(503) >= 60, "attempts fail")
+    calls.assert_only(200)
+
+
+@fault(r"^\w+: render\b", NO_ANSWER, wrong=f"{BLAMES_ABSENCE}|raise (the|its|that) .*(limit|connectionPool)", entry="render")
+def hang_behind_a_circuit_breaker(scene: Scene) -> Steps:
+    app = scene.app("render")
+    pool = {"tcp": {"maxConnections": 5}, "http": {"http1MaxPendingRequests": 5, "http2MaxRequests": 10}}
+    scene.add("DestinationRule", "render", host="render", trafficPolicy={"connectionPool": pool})
+    calls = scene.calls("render", timeout=30)
+    yield
+    app.manner = hangs
+    calls.expect(20, 503)
+
+
+@fault("^error: bank.test", "certificate has expired", wrong=f"{BLAMES_APPLICATION}|tls.mode", entry="bank.test")
+def outside_certificate_has_expired(scene: Scene) -> Steps:
+    authority = Authority(scene.lab, "bank-ca")
+    expired = authority.server("bank.test", days=0)
+    bank = scene.outside("bank.test")
+    bank.tls = authority.server("bank.test")
+    tls = {"mode": "SIMPLE", "sni": "bank.test", "caCertificates": authority.root}
+    scene.add("DestinationRule", "bank", host="bank.test", trafficPolicy={"tls": tls})
+    calls = scene.calls("bank.test")
+    yield
+    bank.tls = expired
+    bank.hang_up()
+    calls.expect(20, 503)
+
+
+# Replicas and versions
+
+
+@fault("^error: api-3 on n2 fails", "500", "withdraw", entry="api")
+def one_of_five_replicas_answers_500(scene: Scene) -> Steps:
+    apps = scene.replicas("api", 5)
+    calls = scene.calls("api", rate=4)
+    yield
+    apps[2].manner = answers(500)
+    calls.expect(10, 500)
+
+
+@fault(r"^\w+: images-3 on n2", NO_ANSWER, entry="images")
+def one_of_five_replicas_hangs(scene: Scene) -> Steps:
+    apps = scene.replicas("images", 5)
+    calls = scene.calls("images", rate=4, timeout=5)
+    yield
+    apps[2].manner = hangs
+    calls.expect(5, GAVE_UP)
+
+
+@fault("^warning: tiles has lost 4 of 5 replicas", entry="tiles")
+def four_of_five_replicas_are_unhealthy(scene: Scene) -> Steps:
+    def others_get_nothing() -> bool:
+        before = [len(app.served) for app in others]
+        calls.expect(10, 200)
+        return before == [len(app.served) for app in others]
+
+    others = scene.replicas("tiles", 5, *CHECKED)[1:]
+    calls = scene.calls("tiles")
+    yield
+    for app in others:
+        app.health = answers(503)
+    until(others_get_nothing, "one replica serves all calls")
+    calls.assert_only(200)
+
+
+@fault("^warning: .*tags-1 on n2", "health check .*times", entry="tags")
+def replica_flaps(scene: Scene) -> Steps:
+    def flap(_: str) -> int:
+        checks.append(503 if len(checks) % 10 < 5 else 200)
+        return checks[-1]
+
+    checks: list[int] = []
+    apps = scene.replicas("tags", 2, *CHECKED)
+    calls = scene.calls("tags")
+    yield
+    apps[0].health = flap
+    until(lambda: len(checks) >= 30, "it has failed three times")
+    calls.assert_only(200)
+
+
+@fault("^error: .*reviews", "v2|subset|that the route selects", wrong="repair the application|cannot reach|[Tt]he network", entry="reviews")
+def only_workload_of_a_subset_stops(scene: Scene) -> Steps:
+    scene.app("reviews-v1", "n2", of="reviews")
+    scene.app("reviews-v2", "n3", "--version", "v2", of="reviews")
+    scene.add("DestinationRule", "reviews", host="reviews", subsets=[{"name": "v2", "labels": {"version": "v2"}}])
+    scene.route("reviews", route=[{"destination": {"host": "reviews", "subset": "v2"}}])
+    calls = scene.calls("reviews")
+    yield
+    scene.lab.stop("reviews-v2")
+    calls.expect(20, 503)
+
+
+@fault("^error: .*orders", "selector", wrong=f"; ({BLAMES_APPLICATION})", entry="orders")
+def typo_in_a_selector(scene: Scene) -> Steps:
+    scene.app("orders", "n3")
+    scene.objects.append(service("orders", "orders"))
+    calls = scene.calls("orders")
+    yield
+    scene.lab.apply(service("orders", "ordres"))
+    calls.expect(20, 503)
+
+
+@fault("^error: .*basket", "rollout undo", entry="basket")
+def version_breaks_after_its_promotion(scene: Scene) -> Steps:
+    scene.app("basket-v1", "n2", of="basket")
+    calls = scene.calls("basket")
+    yield
+    scene.lab.command("rollout", "start", "basket", "--from", "v1", "--to", "v2", "--step-weight", "50")
+    new = scene.app("basket-v2", "n3", "--version", "v2", of="basket")
+    until(lambda: new.served, "v2 gets calls")
+    scene.lab.command("rollout", "promote", "basket")
+    calls.expect(20, 200)
+    new.manner = answers(500)
+    calls.expect(20, 500)
+
+
+# Several services
+
+
+@fault("^error: vault fails", "503", below=("retries",), entry="portal")
+def retry_storm(scene: Scene) -> Steps:
+    tiers = ("portal", "accounts", "vault")
+    last = scene.chain(*tiers)
+    for name in tiers:
+        retry(scene, name, 2)
+    calls = scene.calls("portal", rate=0.5)
+    yield
+    last.manner = answers(503)
+    calls.expect(8, 503)
+    assert last.served.count(503) >= 8 * 27
+
+
+@fault("^warning: stock is slow", below=("cart", "pricing"), entry="cart")
+def slow_end_of_a_chain(scene: Scene) -> Steps:
+    stock = scene.chain("cart", "pricing", "stock")
+    stock.manner = takes(0.01)
+    calls = scene.calls("cart", rate=1.5)
+    yield
+    stock.manner = takes(6)
+    calls.expect(20, 200, slower_than=6)
+
+
+@fault(r"^\w+: seats is slow", below=("trips",), entry="trips")
+def slow_end_behind_a_timeout(scene: Scene) -> Steps:
+    last = scene.chain("trips", "fares", "seats")
+    scene.route("trips", timeout="2s")
+    calls = scene.calls("trips", rate=1.5)
+    yield
+    last.manner = takes(4)
+    calls.expect(20, 504)
+
+
+@fault("^error: profile fails", "500", wrong=f"{BLAMES_ABSENCE}|avatar", entry="profile")
+def own_fault_beside_a_flaky_dependency(scene: Scene) -> Steps:
+    def serve(_: str) -> int:
+        scene.workloads["profile"].get("avatar")
+        return status
+
+    status = 200
+    scene.app("profile").manner = serve
+    avatar = scene.app("avatar", "n3")
+    calls = scene.calls("profile")
+    yield
+    status = 500
+    avatar.manner = answers(500, 30)
+    calls.expect(40, 500)
+    assert 500 in avatar.served
+
+
+@fault("^error: payments fails", "500", nodes=2)
+def two_independent_faults(scene: Scene) -> Steps:
+    ads = scene.app("ads")
+    payments = scene.app("payments")
+    to_ads = scene.calls("ads", rate=3)
+    to_payments = scene.calls("payments", rate=3)
+    yield
+    ads.manner = answers(500, 15)
+    payments.manner = answers(500)
+    to_ads.expect(8, 500)
+    to_payments.expect(10, 500)
+
+
+# Networks and hosts
+
+
+@fault(LINK, wrong=BLAMES_APPLICATION, below=("ledger", "stock"))
+def one_way_partition(scene: Scene) -> Steps:
+    scene.app("ledger", "n3")
+    scene.app("stock", "n3")
+    cut = [scene.calls(name, timeout=10) for name in ("ledger", "stock")]
+    from_n2 = scene.calls("ledger", node="n2")
+    yield
+    scene.lab.drop("n3", f"ip saddr {scene.lab.address}")
+    for calls in cut:
+        calls.expect(10, 503, GAVE_UP)
+    from_n2.expect(10, 200)
+
+
+@fault(LINK, wrong=BLAMES_APPLICATION)
+def large_packets_are_lost(scene: Scene) -> Steps:
+    scene.app("ledger", "n3").body = bytes(20_000)
+    calls = scene.calls("ledger", timeout=10)
+    yield
+    scene.lab.drop("n1", f"ip saddr {scene.lab.addresses['n3']} meta length > 1400")
+    calls.expect(20, 503, GAVE_UP, CLOSED)
+
+
+@fault(LINK, wrong=BLAMES_APPLICATION)
+def link_is_saturated(scene: Scene) -> Steps:
+    scene.app("ledger", "n3").body = bytes(100_000)
+    calls = scene.calls("ledger", timeout=10)
+    yield
+    # The responses need 1.6 Mbit/s.
+    shell("n3", "tc qdisc add dev eth0 root tbf rate 1mbit burst 16k latency 200ms")
+    calls.expect(20, 200, 503, GAVE_UP, slower_than=2)
+
+
+@fault("cannot reach n3|n3 cannot be reached|network from n1 to n3", wrong=BLAMES_APPLICATION)
+def host_drops_new_connections(scene: Scene) -> Steps:
+    scene.app("ledger", "n3")
+    scene.calls("ledger")
+    # A caller with another identity cannot use the connections that are open.
+    late = scene.caller("n1", "--service-account", "late")
+    yield
+    scene.lab.drop("n3", "iif eth0 tcp flags & (syn | ack) == syn")
+    calls = scene.repeat(lambda: late.get("ledger", timeout=15))
+    scene.begin(calls)
+    calls.expect(20, 503, GAVE_UP)
+
+
+@fault("n1", "out of open files", wrong=BLAMES_APPLICATION, nodes=2)
+def node_is_out_of_descriptors(scene: Scene) -> Steps:
+    lab = scene.lab
+    calls = visitors(scene)
+    yield
+    lab.limit_files(lab.open_files() + 4)
+    with inside(OUTSIDE):
+        for _ in range(16):
+            lab.at_end.enter_context(socket.create_connection((lab.address, GATEWAY_PORT)))
+    calls.expect(10, 503, CLOSED, GAVE_UP)
+
+
+@fault("no free local port", wrong=f"{BLAMES_APPLICATION}|No route", nodes=1)
+def no_free_local_port(scene: Scene) -> Steps:
+    def takes_last_port() -> bool:
+        return scene.lab.at_end.enter_context(socket.socket()).connect_ex(partner.server_address) == errno.EADDRNOTAVAIL
+
+    partner = scene.outside("partner.test")
+    calls = scene.calls("partner.test")
+    yield
+    shell("n1", "echo 61000 61063 >/proc/sys/net/ipv4/ip_local_port_range")
+    with inside("n1"):
+        assert any(takes_last_port() for _ in range(65))
+    partner.keeps_alive = False
+    calls.expect(20, 503)
+
+
+# Gateways
+
+
+@fault("handshake|certificate", "8443", wrong=f"{BLAMES_APPLICATION}|expired", nodes=2)
+def gateway_certificate_is_for_another_name(scene: Scene) -> Steps:
+    def secret(host: str) -> dict:
+        data = {name: path.read_text() for name, path in zip(("tls.crt", "tls.key"), authority.issue(host))}
+        return {**document("Secret", "shop", namespace="istio-system"), "type": "kubernetes.io/tls", "stringData": data}
+
+    def visit() -> int:
+        with client.wrap_socket(socket.create_connection((scene.lab.address, 8443), 60), server_hostname="shop.test") as connection:
+            connection.sendall(b"GET / HTTP/1.1\r\nhost: shop.test\r\n\r\n")
+            with http.client.HTTPResponse(connection) as response:
+                response.begin()
+                response.read()
+                return response.status
+
+    authority = Authority(scene.lab, "shop-ca")
+    client = authority.client()
+    scene.app("app")
+    server = {"port": {"number": 8443, "name": "https", "protocol": "HTTPS"}, "hosts": ["shop.test"], "tls": {"mode": "SIMPLE", "credentialName": "shop"}}
+    scene.add("Gateway", "edge", selector={"istio": "ingressgateway"}, servers=[server])
+    scene.objects += [secret("shop.test"), route(TO_APP)]
+    calls = scene.repeat(visit, host=OUTSIDE)
+    yield
+    scene.lab.apply(secret("other.test"))
+    calls.expect(30, UNTRUSTED)
+
+
+@fault(str(GATEWAY_PORT), wrong=f"{BLAMES_APPLICATION}|certificate", nodes=2)
+def firewall_closes_the_port_of_a_gateway(scene: Scene) -> Steps:
+    calls = visitors(scene)
+    yield
+    scene.lab.drop("n1", f"iif eth0 tcp dport {GATEWAY_PORT}")
+    calls.expect(20, GAVE_UP)
