@@ -49,7 +49,7 @@ overhead: load ## the CPU that authorization rules and tracing add to a request
 soak: load ## memory under mixed load: MINUTES=n (60)
 	$(call python) Tests/Benchmarks/Load/soak.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(MINUTES)
 
-counts: load ## check what a request costs in instructions, system calls and allocations: WRITE=1 (valgrind)
+counts: load ## check what a request costs in instructions, system calls, allocations and reference counts: WRITE=1, OPTIONS=--callers (valgrind)
 	$(call python) Tests/Benchmarks/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write) $(OPTIONS)
 
 function-order: load ## list the functions of a request, which the linker then puts next to each other (valgrind)

@@ -26,13 +26,19 @@ from go_peers import Caddy, Traefik
 from page import setting, version_of, write_block
 from pairs import Direct, OursCaptured, pairs
 from peers import (BULK_MODES, Envoy, EnvoyGuarded, EnvoyScaled, HAProxy, HAProxyScaled, Nginx, NginxScaled, Ours, OursGuarded,
-                   OursOnCores, OursScaled, OursTwoHops, Site, answers, eventually, rivals)
+                   OursOnCores, OursScaled, OursTwoHops, Peer, Site, answers, eventually, rivals)
 from tables import Samples, absolute, grid, microseconds, milliseconds, relative, size
+from tcp_pairs import OursCapturedTCP, tcp_pairs
 
 CALL = "captured, STRICT, a policy"
 CALL_RATE = 1000
 CALL_AT_RATE = f"{CALL}, {CALL_RATE}/s, open loop"
-CALL_ONLY, MEMORY_ONLY = "captured", "memory"
+CALL_ONLY, MEMORY_ONLY, OPAQUE_ONLY = "captured", "memory", "opaque"
+OPAQUE: str = "opaque TCP, "
+EXCHANGES: str = f"{OPAQUE}a small exchange, 64 connections"
+STREAM: str = f"{OPAQUE}a megabyte of one stream"
+# A pool of connections is full after the first load or the second. One that is not after so many loses its connections.
+WARM_UPS_MAX: int = 6
 # A node gives the pages of its start back after 2 s.
 REST_SECONDS = 5
 
@@ -67,7 +73,11 @@ class Bench:
     def http(self, peer, work="http", path="/bytes/1024", connections=64, host="origin.bench", rate=0, seconds=None):
         address, port = peer.target(work)
         return self.load("http", "--to", f"{address}:{port}", "--path", path, "--connections", connections, "--host", host,
-                         "--rate", rate, "--seconds", seconds or self.seconds, client=peer.client)
+                         "--rate", rate, "--seconds", seconds or self.seconds, *self.meter(peer), client=peer.client)
+
+    def meter(self, peer: Peer) -> tuple[str, ...]:
+        """Lets the load read the peer's CPU time once its connections work, which leaves their handshakes out."""
+        return ("--cpu-of", ",".join(map(str, peer.pids()))) if peer.processes else ()
 
     def h2load(self, peer, work, *options, path="/bytes/1024", clients=8, streams=8):
         address, port = peer.target(work)
@@ -101,7 +111,7 @@ class Bench:
                     self.failed.add((scenario, peer.name))
                     self.notes.append(f"{scenario}: {peer.name} left out ({error})")
                     continue
-                result["cpu"] = (peer.cpu_seconds() - before) * 1e6 / max(1, result["requests"])
+                result["cpu"] = self.cost(peer, before, result)
                 if result.get("errors"):
                     self.notes.append(f"{scenario}: {peer.name}, round {turn + 1}: {result['errors']} errors")
                 self.results.setdefault(scenario, {}).setdefault(peer.name, []).append(result)
@@ -110,6 +120,22 @@ class Bench:
                       + (f"  {result['errors']} errors" if result.get("errors") else ""), flush=True)
 
     failed = set()
+
+    def cost(self, peer: Peer, cpu_before: float, result: dict) -> float:
+        """Microseconds of CPU a request."""
+        return result.get("cpuSeconds", peer.cpu_seconds() - cpu_before) * 1e6 / max(1, result["requests"])
+
+    def fill_pools(self, pair: Peer) -> None:
+        """Loads a pair until it opens no more connections. One that goes on would be measured by its handshakes."""
+        eventually(lambda: self.is_meshed(pair), f"{pair.name} answers by two hops", 60)
+        clients, health_checks = 64, 4
+        for _ in range(WARM_UPS_MAX):
+            before = pair.accepted_connections()
+            self.http(pair, work="mesh", host="echo:9080", connections=clients, seconds=1)
+            opened = pair.accepted_connections() - before - clients
+            if opened <= health_checks:
+                return
+        self.notes.append(f"{pair.name} does not keep its connections: it opened {opened} more in the last of {WARM_UPS_MAX} loads")
 
     def open_loop(self, scenario, peers, load, rate, connections, rounds=None):
         """A closed loop first makes the proxies open their own connections, whose handshakes would otherwise be the p99."""
@@ -193,9 +219,10 @@ class Bench:
         address, port = peer.target(work)
         return self.load("connect", "--to", f"{address}:{port}", "--seconds", self.seconds, "--connections", 16, *options)
 
-    def push(self, peer):
+    def push(self, peer: Peer, connections: int = 4) -> dict:
         address, port = peer.target("tcp")
-        result = self.load("push", "--to", f"{address}:{port}", "--seconds", self.seconds)
+        result = self.load("push", "--to", f"{address}:{port}", "--seconds", self.seconds, "--connections", connections, *self.meter(peer),
+                           client=peer.client)
         result["perSecond"] //= 1_000_000
         return result
 
@@ -204,7 +231,7 @@ class Bench:
             return self.http(peer, work="mesh", host="echo:9080", **options)
 
         for peer in peers:
-            eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
+            self.fill_pools(peer)
         self.measure("two hops with mTLS, 1 KB, 64 connections", peers, load, warm_up=lambda peer: load(peer, seconds=1))
         rate = 3000
         self.open_loop(f"two hops at {rate}/s, open loop", peers, load, rate, connections=128, rounds=2)
@@ -214,9 +241,16 @@ class Bench:
             return self.http(peer, work="mesh", host="echo:9080", **options)
 
         for peer in peers:
-            eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
+            self.fill_pools(peer)
         self.measure(f"{CALL}, 64 connections", peers, load, warm_up=lambda peer: load(peer, seconds=1))
         self.open_loop(CALL_AT_RATE, [*peers, Direct(self.site)], load, CALL_RATE, connections=16)
+
+    def opaque(self, peers: list[Peer]) -> None:
+        """The exchanges are short HTTP messages, which no proxy reads."""
+        for peer in peers:
+            eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
+        self.measure(EXCHANGES, peers, lambda peer: self.http(peer, work="mesh", path="/bytes/64"))
+        self.measure(STREAM, peers, lambda peer: self.push(peer, connections=1))
 
     def is_meshed(self, peer):
         try:
@@ -311,7 +345,8 @@ class Bench:
     def run(self):
         site = self.site
         self.run_call()
-        if self.only == CALL_ONLY:
+        self.run_opaque()
+        if self.only in (CALL_ONLY, OPAQUE_ONLY):
             return
         self.run_two_hops()
         self.with_peers([Ours(site, 1, self.mesh_node), *rivals(site, Nginx, HAProxy, Envoy, Traefik, Caddy)], self.one_hop)
@@ -326,6 +361,10 @@ class Bench:
     def run_call(self):
         if self.wanted(f"{CALL}, 64 connections") or self.wanted(CALL_AT_RATE):
             self.with_peers([OursCaptured(self.site, 91, self.mesh_node, self.origin_command()), *pairs(self.site, policy=True)], self.call)
+
+    def run_opaque(self) -> None:
+        if self.wanted(EXCHANGES) or self.wanted(STREAM):
+            self.with_peers([OursCapturedTCP(self.site, 81, self.mesh_node, self.origin_command()), *tcp_pairs(self.site)], self.opaque)
 
     def run_two_hops(self):
         if self.wanted("two hops with mTLS, 1 KB, 64 connections") or self.wanted("two hops at 3000/s, open loop"):

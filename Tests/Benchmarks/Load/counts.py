@@ -1,12 +1,12 @@
-"""Counts what one request costs the worker threads: instructions, system calls and allocations, under callgrind.
+"""Counts what one request costs the worker threads: instructions, system calls, allocations and reference counts, under callgrind.
 
 Unlike times, these are the same on every run of one binary, so they are checked: more instructions than 3 % above the
-recorded number, or more system calls or allocations, fail.
+recorded number, or more system calls, allocations or reference counts, fail. `--callers` lists where the reference counts come from.
 
 Instructions and allocations also depend on the versions of the system's libraries. `--socket-calls` checks only what is the same on
 every machine, and takes a minute: the calls that move the bytes of a request.
 
-usage: counts.py MESH_NODE MESH_LOAD [--write | --socket-calls] [--keep FOLDER] [--only NAME]
+usage: counts.py MESH_NODE MESH_LOAD [--write | --socket-calls] [--callers] [--keep FOLDER] [--only NAME]
 """
 
 import collections
@@ -24,7 +24,10 @@ import subprocess
 import sys
 import tempfile
 
+from pairs import POLICY, STRICT
 from peers import HTTP, TLS, Ours, OursGuarded, OursSampled, OursTraced, OursTwoHops, Site, eventually, time
+from reference_counts import Calls, atomic_counts, by_caller
+from tcp_pairs import SERVICE
 
 RECORDED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "counts.json")
 SOCKET_CALLS = {"readv", "writev", "send", "__send", "recv", "__recv", "epoll_ctl", "accept4", "connect", "setsockopt", "sendto",
@@ -51,12 +54,16 @@ class Counted:
         subprocess.run(["objcopy", "--strip-debug", plain, stripped], check=True)
         self.mesh.prefix = lambda node: [
             "valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes", "--dump-instr=yes", "--compress-pos=no",
-            *(f"--toggle-collect={name}" for name in TIMED), "--collect-atstart=yes", f"--callgrind-out-file={self.site.path('callgrind.%p')}"]
+            *(f"--toggle-collect={name}" for name in TIMED), "--collect-atstart=yes", "--collect-bus=yes",
+            f"--callgrind-out-file={self.site.path('callgrind.%p')}"]
         self.mesh.program = stripped
         nodes = self.mesh.addresses
         self.mesh.command("init", node=next(iter(nodes)))
         self.processes = [self.mesh.start_node(name) for name in nodes]
         self.mesh.program, self.mesh.prefix = plain, lambda node: []
+
+    def probe(self) -> "Clients":
+        return Clients(*self.entry(), 1, self.host)
 
     def clients(self):
         return Clients(*self.entry(), self.connections, self.host)
@@ -141,6 +148,28 @@ class CountedTwoHops(Counted, OursTwoHops):
         return self.target("mesh")
 
 
+class CountedCall(CountedTwoHops):
+    """With the policies of the captured call."""
+
+    def start(self) -> None:
+        self.mesh.write_config("policies.yaml", STRICT + POLICY)
+        super().start()
+
+
+class CountedTunnels(CountedTwoHops):
+    """The same messages, which the nodes do not read."""
+
+    def start(self) -> None:
+        self.mesh.write_config("bench.yaml", SERVICE.replace("NAME", "echo"))
+        super().start()
+
+    def probe(self) -> "Clients":
+        return TunnelClients(*self.entry(), 1, self.host)
+
+    def clients(self) -> "Clients":
+        return TunnelClients(*self.entry(), self.connections, self.host)
+
+
 class Clients:
     """So many connections; each asks once a round, and all have their answer before the next."""
 
@@ -181,6 +210,15 @@ class Clients:
     def close(self):
         for one in self.sockets:
             one.close()
+
+
+class TunnelClients(Clients):
+    def __init__(self, address: str, port: int, connections: int, host: str) -> None:
+        super().__init__(address, port, connections, host)
+        for one in self.sockets:
+            one.sendall(f"CONNECT {host} HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
+            if not one.recv(65536).startswith(b"HTTP/1.1 200"):
+                raise ConnectionError("the node opened no tunnel")
 
 
 class HandshakingClient(Clients):
@@ -242,8 +280,12 @@ def read_profile(path):
     return instructions, {name: counts[min(counts)] for name, counts in runs.items()}
 
 
+def is_of_worker(runs: dict[str, int]) -> bool:
+    return any(name.startswith(("$s5Proxy8Exchange", "$s5Proxy8TCPRelay")) for name in runs)
+
+
 def worker_profile(site, process):
-    """The profile of the thread that served the requests. Callgrind writes one file for each thread, one after the other."""
+    """The file of the thread that served the requests. Callgrind writes one for each thread, one after the other."""
     def paths():
         return glob.glob(site.path(f"callgrind.{process.pid}*-*"))
 
@@ -252,9 +294,9 @@ def worker_profile(site, process):
             return b"\ntotals:" in profile.read()
 
     def worker():
-        complete = map(read_profile, filter(is_complete, paths()))
-        served = [profile for profile in complete if any(name.startswith("$s5Proxy8Exchange") for name in profile[1])]
-        return max(served, key=lambda profile: sum(profile[1].get(name, 0) for name in SOCKET_CALLS), default=None)
+        complete = {path: read_profile(path)[1] for path in filter(is_complete, paths())}
+        served = [path for path, runs in complete.items() if is_of_worker(runs)]
+        return max(served, key=lambda path: sum(complete[path].get(name, 0) for name in SOCKET_CALLS), default=None)
 
     deadline = time.monotonic() + 60
     while not (found := worker()):
@@ -264,7 +306,7 @@ def worker_profile(site, process):
     return found
 
 
-def count(kind, mesh_node, mesh_load, keep, is_short):
+def count(kind, mesh_node, mesh_load, keep, is_short, lists_callers=False):
     directory = tempfile.mkdtemp(prefix="mesh-counts-")
     site = Site(directory, f"127.{random.randint(16, 90)}.{random.randint(0, 254)}", random.randint(20000, 30000))
     origin = subprocess.Popen([mesh_load, "origin", "--listen", f"{site.origin}:{site.origin_port}"], stdout=subprocess.PIPE)
@@ -273,14 +315,16 @@ def count(kind, mesh_node, mesh_load, keep, is_short):
         peer.warm_up, peer.rounds = min(10, peer.warm_up), SHORT_ROUNDS[kind]
     try:
         peer.start()
-        eventually(lambda: is_served(lambda: Clients(*peer.entry(), 1, peer.host)), "the node answers", 120)
+        eventually(lambda: is_served(peer.probe), "the node answers", 120)
         clients = peer.clients()
         peer.prepare(clients, origin)
         peer.control("-i", "on")
         clients.ask(peer.rounds)
         peer.control("-i", "off")
         peer.control("-d")
-        workers = [worker_profile(site, process) for process in peer.processes]
+        profiles = [worker_profile(site, process) for process in peer.processes]
+        workers = list(map(read_profile, profiles))
+        atomics, callers = zip(*map(atomic_counts, profiles))
         if keep:
             for path in glob.glob(site.path("callgrind.*-*")):
                 shutil.copy(path, keep)
@@ -292,13 +336,16 @@ def count(kind, mesh_node, mesh_load, keep, is_short):
         shutil.rmtree(directory, ignore_errors=True)
 
     requests = peer.rounds * peer.connections
+    if lists_callers:
+        print(by_caller(mesh_node, sum(callers, Calls()), requests), end="")
 
     def each(names):
         total = sum(calls.get(name, 0) for _, calls in workers for name in names)
         return round(total / requests, 2)
 
     return {"instructions": sum(instructions for instructions, _ in workers) // requests, "systemCalls": each(SYSTEM_CALLS),
-            "socketCalls": each(SOCKET_CALLS), "allocations": round(each(ALLOCATIONS) - each(peer.uncounted_allocators), 2)}
+            "socketCalls": each(SOCKET_CALLS), "allocations": round(each(ALLOCATIONS) - each(peer.uncounted_allocators), 2),
+            "referenceCounts": round(sum(atomics) / requests, 1)}
 
 
 def is_served(make_clients):
@@ -315,9 +362,11 @@ WORK = {"one plaintext HTTP/1.1 hop": CountedOneHop, "one hop with 1,000 authori
         "one hop, every request traced": CountedTraced, "one hop, one of a hundred traced": CountedSampled,
         "two hops with mTLS, 32 at once": CountedTwoHops, "one hop, 2,000 connections": CountedCrowd,
         "one hop from an HTTP/2 client": CountedHTTP2, "a TLS handshake and one request": CountedHandshakes,
-        "one hop, the whole URL as with http_proxy": CountedAbsolute}
+        "one hop, the whole URL as with http_proxy": CountedAbsolute, "two hops with STRICT and a policy": CountedCall,
+        "two hops of opaque TCP": CountedTunnels}
 # How many system calls a batch shares depends a little on how the nodes' turns meet.
-TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "socketCalls": (1.05, 0.3), "allocations": (1.01, 0.05)}
+TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "socketCalls": (1.05, 0.3), "allocations": (1.01, 0.05),
+             "referenceCounts": (1.03, 1)}
 SHORT_ROUNDS = {CountedOneHop: 200, CountedCrowd: 1, CountedHTTP2: 200, CountedHandshakes: 50}
 
 
@@ -345,17 +394,17 @@ def main():
         if kind is CountedHTTP2 and not shutil.which("h2load"):
             print(f"{work}: skipped, h2load is not installed (apt-get install nghttp2-client)")
             continue
+        print(work, flush=True)
         try:
-            found = count(kind, os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), option("--keep"), is_short)
+            found = count(kind, *map(os.path.abspath, arguments[:2]), option("--keep"), is_short, "--callers" in arguments)
         except NothingCounted as reason:
-            print(f"{work}: not counted, {reason}")
+            print(f"  not counted, {reason}")
             uncounted.append(work)
             continue
         found = {"socketCalls": found["socketCalls"]} if is_short else found
         before = recorded.get(work, {})
-        print(work)
         for name, number in found.items():
-            print(f"  {name:14} {number:>10} a request" + (f" (recorded {before[name]})" if name in before else ""))
+            print(f"  {name:15} {number:>10} a request" + (f" (recorded {before[name]})" if name in before else ""))
             factor, more = TOLERANCE[name]
             if name in before and number > before[name] * factor + more:
                 failures.append(f"{work}: {name} rose from {before[name]} to {number}")

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from counts import CountedHTTP2, CountedOneHop, CountedTwoHops, count, read_profile
+from counts import CountedCall, CountedHTTP2, CountedOneHop, CountedTunnels, count, is_of_worker, read_profile
 
 LIST: str = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../Sources/mesh-node/function-order.txt")
 # Under load, what runs once for a turn of the event loop is shared by many requests.
@@ -23,11 +23,11 @@ def main() -> None:
     mesh_node, mesh_load = map(os.path.abspath, sys.argv[1:3])
     symbols = subprocess.run(["nm", "--defined-only", "--just-symbols", mesh_node], capture_output=True, text=True, check=True)
     own, ordered = set(symbols.stdout.split()), []
-    for kind in (CountedTwoHops, CountedOneHop, CountedHTTP2):
+    for kind in (CountedCall, CountedOneHop, CountedHTTP2, CountedTunnels):
         with tempfile.TemporaryDirectory() as folder:
             count(kind, mesh_node, mesh_load, folder, is_short=False)
             profiles = [read_profile(path)[1] for path in glob.glob(f"{folder}/*")]
-        often = {name for runs in profiles if any(name.startswith("$s5Proxy8Exchange") for name in runs)
+        often = {name for runs in profiles if is_of_worker(runs)
                  for name, times in runs.items() if times * REQUESTS_PER_RUN_MAX >= kind.rounds * kind.connections}
         ordered += sorted(often.intersection(own).difference(ordered))
     with open(LIST, "w") as out:

@@ -12,12 +12,13 @@ FAR_PORT: int = 15008
 CLIENT_USER: str = "nobody"
 HTTP1: str = "HTTP/1.1"
 HTTP2: str = "HTTP/2"
-POLICIES: str = """apiVersion: security.istio.io/v1
+STRICT: str = """apiVersion: security.istio.io/v1
 kind: PeerAuthentication
 metadata: { name: default, namespace: istio-system }
 spec: { mtls: { mode: STRICT } }
 ---
-apiVersion: security.istio.io/v1
+"""
+POLICY: str = """apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata: { name: echo }
 spec:
@@ -52,7 +53,7 @@ class OursCaptured(OursTwoHops):
     def __init__(self, site: Site, host: int, program: str, origin: list[str]) -> None:
         super().__init__(site, host, program)
         self.origin, self.service = origin, ""
-        self.mesh.write_config("policies.yaml", POLICIES)
+        self.mesh.write_config("policies.yaml", STRICT + POLICY)
 
     def start(self) -> None:
         origin = self.mesh.spawn("origin", ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", *self.origin])
@@ -63,7 +64,7 @@ class OursCaptured(OursTwoHops):
         # The capability lets the user run a program below root's home.
         self.client = [*self.mesh.network, "setpriv", f"--reuid={CLIENT_USER}", "--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]
         super().start()
-        self.service = eventually(self.resolve, "the service has an address")
+        self.service = eventually(lambda: self.resolve("echo"), "the service has an address")
 
     def run_workloads(self) -> None:
         here = ("--address", self.site.origin)
@@ -71,9 +72,9 @@ class OursCaptured(OursTwoHops):
         self.mesh.run("caller", self.site.origin_port, None, node="n0",
                       options=("--address", "127.0.0.1", "--service-account", "caller", "--capture", "host", "--user", CLIENT_USER))
 
-    def resolve(self) -> str:
+    def resolve(self, service: str) -> str:
         """As the captured client does, whose queries the node answers."""
-        query = [*self.client, "dig", "+short", "+time=1", "+tries=1", "@127.0.0.1", "echo.default.svc.cluster.local"]
+        query = [*self.client, "dig", "+short", "+time=1", "+tries=1", "@127.0.0.1", f"{service}.default.svc.cluster.local"]
         done = subprocess.run(query, capture_output=True, text=True)
         return done.stdout.strip() if done.returncode == 0 else ""
 
@@ -114,7 +115,7 @@ class NginxPair(Pair, Nginx):
 
     def start(self) -> None:
         site, far = self.site, f"{self.address}:{FAR_PORT}"
-        kept = "keepalive 2048; keepalive_requests 1000000000;"
+        kept = "keepalive 2048; keepalive_requests 1000000000; keepalive_timeout 3600;"
         own = f"ssl_certificate {site.path('leaf.pem')}; PREFIXssl_certificate_key {site.path('leaf.key')}; PREFIXssl_protocols TLSv1.3;"
         check = """if ($ssl_client_s_dn != "CN=bench.example") { return 403; } if ($request_method != GET) { return 403; }
       proxy_set_header X-Forwarded-Client-Cert Subject=$ssl_client_s_dn;""" if self.policy else ""

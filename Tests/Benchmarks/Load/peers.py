@@ -129,6 +129,12 @@ class Peer:
                 pass
         return total
 
+    def accepted_connections(self) -> int:
+        """Those of every program in its network namespace."""
+        with open(f"/proc/{self.processes[0].pid}/net/snmp") as counters:
+            names, values = (line.split() for line in counters if line.startswith("Tcp:"))
+        return int(values[names.index("PassiveOpens")])
+
     def resident_bytes(self):
         return sum(status_bytes(pid, "VmRSS") for pid in self.pids())
 
@@ -386,7 +392,7 @@ spec:
     def run_workloads(self):
         origin = ("--address", self.site.origin)
         self.mesh.run("echo", self.site.origin_port, None, node="n1", options=(*origin, "--service-port", "9080"))
-        self.mesh.run("caller", self.site.origin_port, None, node="n0", options=origin)
+        self.mesh.run("caller", self.site.origin_port, None, node="n0", options=(*origin, "--service-account", "caller"))
 
     def target(self, work):
         return self.address, 15100
@@ -507,6 +513,7 @@ defaults
   timeout server 1h
   timeout connect 5s
   timeout http-keep-alive 1h
+  default-server pool-purge-delay 1h
 """
 
     def target(self, work):

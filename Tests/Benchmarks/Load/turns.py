@@ -17,7 +17,7 @@ import time
 from collections.abc import Callable
 from concurrent import futures
 
-from bench import CALL, CALL_ONLY, Bench, run_and_report
+from bench import CALL, CALL_ONLY, OPAQUE, OPAQUE_ONLY, Bench, run_and_report
 from peers import Envoy, HAProxy, Nginx, Ours, Peer, rivals
 from tables import grid, microseconds, relative
 
@@ -58,7 +58,7 @@ class Turns(Bench):
                     process.send_signal(signal.SIGCONT if index == turn else signal.SIGSTOP)
                 time.sleep(TURN_SECONDS)
         self.notes += [f"{peer.name}: {result.result()['errors']} errors" for peer, result in zip(peers, results) if result.result().get("errors")]
-        return [(peer.cpu_seconds() - start) * 1e6 / result.result()["requests"] for peer, start, result in zip(peers, before, results)]
+        return [self.cost(peer, start, result.result()) for peer, start, result in zip(peers, before, results)]
 
     def contenders(self, peers: list[Peer], load: Callable[[Peer], dict]) -> list[Peer]:
         """The more proxies take turns, the more the idle work of each weighs against its requests."""
@@ -78,7 +78,8 @@ class Turns(Bench):
 
     def run(self):
         self.run_call()
-        if self.only == CALL_ONLY:
+        self.run_opaque()
+        if self.only in (CALL_ONLY, OPAQUE_ONLY):
             return
         self.run_two_hops()
         self.with_peers([Ours(self.site, 1, self.mesh_node), *rivals(self.site, Nginx, HAProxy, Envoy)], self.one_hop)
@@ -86,8 +87,10 @@ class Turns(Bench):
     def blocks(self) -> dict[str, str]:
         costs = {scenario: self.samples(scenario, "cpu") for scenario in self.results}
         call = [relative("CPU per request", samples, microseconds) for scenario, samples in costs.items() if scenario.startswith(CALL)]
-        others = [relative(scenario, samples, microseconds) for scenario, samples in costs.items() if not scenario.startswith(CALL)]
-        return {"call": grid("at full load, 64 connections", call), "hop": grid("CPU per request", others)}
+        opaque = [relative(scenario.removeprefix(OPAQUE), samples, microseconds)
+                  for scenario, samples in costs.items() if scenario.startswith(OPAQUE)]
+        others = [relative(scenario, samples, microseconds) for scenario, samples in costs.items() if not scenario.startswith((CALL, OPAQUE))]
+        return {"call": grid("at full load, 64 connections", call), "opaque": grid("CPU for", opaque), "hop": grid("CPU per request", others)}
 
     def other_tables(self) -> list[str]:
         return []
@@ -100,8 +103,8 @@ def main():
     parser.add_argument("only", nargs="?", default="")
     parser.add_argument("--write")
     options = parser.parse_args()
-    if options.write and options.only not in ("", CALL_ONLY):
-        parser.error(f"--write replaces whole tables: measure all, or only {CALL_ONLY}")
+    if options.write and options.only not in ("", CALL_ONLY, OPAQUE_ONLY):
+        parser.error(f"--write replaces whole tables: measure all, only {CALL_ONLY} or only {OPAQUE_ONLY}")
     run_and_report(Turns(options.mesh_node, options.mesh_load, options.only, for_manual=bool(options.write)), options.write)
 
 
