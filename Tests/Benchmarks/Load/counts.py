@@ -337,7 +337,7 @@ def count(kind, mesh_node, mesh_load, keep, is_short, lists_callers=False):
 
     requests = peer.rounds * peer.connections
     if lists_callers:
-        print(by_caller(mesh_node, sum(callers, Calls()), requests), end="")
+        print(by_caller(sum(callers, Calls()), requests), end="")
 
     def each(names):
         total = sum(calls.get(name, 0) for _, calls in workers for name in names)
