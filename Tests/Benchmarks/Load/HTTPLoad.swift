@@ -19,8 +19,7 @@ final class HTTPLoad {
   private var errors = 0
   private var done = 0
   private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256 * 1024, alignment: 16)
-  private var isClosedLoop = true
-  private var isOver = false
+  private var isClosedLoop: Bool = false
 
   init(_ options: Options) throws {
     self.options = options
@@ -43,6 +42,9 @@ final class HTTPLoad {
     guard !free.isEmpty else { throw LoadError("no connection to \(address) came about") }
     let rate = try options.number("rate", 0)
     let seconds = try options.number("seconds", 3)
+    var meter = try CPUMeter(options)
+    if meter != nil { warmUp(poller) }
+    meter?.start()
     let start = Poller.now
     isClosedLoop = rate == 0
     if isClosedLoop {
@@ -52,7 +54,7 @@ final class HTTPLoad {
     }
     let elapsed = (Poller.now - start).inSeconds
     let perSecond = Int(Double(done) / elapsed)
-    say(#"{"requests":\#(done),"errors":\#(errors),"perSecond":\#(perSecond),\#(histogram.members)}"#)
+    say(#"{"requests":\#(done),"errors":\#(errors),"perSecond":\#(perSecond),\#(histogram.members)\#(meter?.member ?? "")}"#)
   }
 
   private func connect(_ id: Int) {
@@ -63,6 +65,23 @@ final class HTTPLoad {
     for id in free { begin(id, meantAt: Poller.now) }
     free = []
     while Poller.now < end { poller.wait(until: end) { progress($0) } }
+    isClosedLoop = false
+    // A client that leaves during a request costs an HTTP/1.1 proxy its connection, and the next load a handshake.
+    let last = Poller.now + .seconds(10)
+    var underWay = Set(clients.indices.filter { clients[$0].state == .waiting })
+    while !underWay.isEmpty, Poller.now < last {
+      poller.wait(until: last) { id in
+        progress(id)
+        if clients[id].state != .waiting { underWay.remove(id) }
+      }
+    }
+  }
+
+  /// One request on each connection, which counts only if it fails.
+  private func warmUp(_ poller: Poller) {
+    closedLoop(poller, until: Poller.now)
+    done = 0
+    histogram = Histogram()
   }
 
   private func openLoop(_ poller: Poller, rate: Int, from start: Instant, seconds: Int) {

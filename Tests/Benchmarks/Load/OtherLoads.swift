@@ -84,6 +84,9 @@ final class IdleLoad {
 
 /// Bytes towards a sink, as many as are taken.
 final class PushLoad {
+  /// More than the buffers on the way hold, so the handshakes are over once these bytes have been taken.
+  private static let warmUpBytes: Int = 16_000_000
+
   private let options: Options
 
   init(_ options: Options) throws { self.options = options }
@@ -102,7 +105,8 @@ final class PushLoad {
     }
     let start = Poller.now
     let end = start + .seconds(try options.number("seconds", 3))
-    var bytes = 0
+    var meter = try CPUMeter(options)
+    var bytes = meter == nil ? 0 : -Self.warmUpBytes
     while Poller.now < end {
       poller.wait(until: end) { id in
         let client = clients[id]
@@ -110,7 +114,9 @@ final class PushLoad {
         // Bounded, so that every connection gets its turn; an edge that is used up here comes again by the next write.
         while client.state == .idle, Poller.now < end {
           switch client.push(UnsafeRawBufferPointer(block)) {
-          case .bytes(let count): bytes += count
+          case .bytes(let count):
+            if bytes < 0, bytes + count >= 0 { meter?.start() }
+            bytes += count
           case .wouldBlock: return
           case .endOfStream, .failed: client.close()
           }
@@ -118,6 +124,8 @@ final class PushLoad {
       }
     }
     let perSecond = Int(Double(bytes) / (Poller.now - start).inSeconds)
-    say(#"{"requests":\#(bytes / 1_000_000),"errors":\#(clients.count { $0.state == .closed }),"perSecond":\#(perSecond)}"#)
+    guard bytes > 0 else { throw LoadError("too few bytes were taken") }
+    let errors = clients.count { $0.state == .closed }
+    say(#"{"requests":\#(bytes / 1_000_000),"errors":\#(errors),"perSecond":\#(perSecond)\#(meter?.member ?? "")}"#)
   }
 }
