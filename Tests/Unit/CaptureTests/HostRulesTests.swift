@@ -23,7 +23,16 @@ import Testing
       try workload(.controlGroup(ControlGroup("a/b")), port: 3),
     ])
     let lines = rules.ownedTables(named: "t").table.definition.split(separator: "\n")
-    #expect(lines.filter { $0.contains("goto") }.map(\.last) == ["3", "2", "1"])
+    #expect(lines.filter { $0.contains("goto workload_") }.map(\.last) == ["3", "2", "1"])
+  }
+
+  @Test func `only SYNs and the packets for declared ports meet the rules of workloads`() throws {
+    let rules = HostRules(try (1...3).map { try workload(.controlGroup(ControlGroup("g\($0)")), port: $0, isClosed: true) })
+    let lines = rules.ownedTables(named: "t").table.definition.split(separator: "\n")
+    for chain in ["inbound", "strict"] {
+      let hooked = lines.drop { $0 != "  chain \(chain) {" }.prefix { $0 != "  }" }.dropFirst(2).map(String.init)
+      #expect(hooked == [Rule.newConnection, "iif != \"lo\" tcp dport { 9080 }"].map { "    \($0) goto \(chain)_rules" })
+    }
   }
 
   @Test func `a SYN waits in the queue of the workload that it is redirected for`() throws {

@@ -61,8 +61,8 @@ struct HoldRules: Sendable {
           + Rule.acceptOutbound(group.exclusions, in: family))
     }
     let zones = QueryZones(groups: separatesQueries ? groups : [])
-    let hooked = Chain(
-      "untranslated", .beforeConntrack, zones.entry + (groups.isEmpty ? [] : [Self.tagDirect, "\(isHeld) goto hold"]))
+    let rules = [Rule.acceptOpenConnections] + zones.entry + [Self.tagDirect, "\(isHeld) goto hold"]
+    let hooked = Chain("untranslated", .beforeConntrack, groups.isEmpty ? [] : rules)
     return own + [Chain("hold", nil, selection), zones.chain, hooked]
   }
 }

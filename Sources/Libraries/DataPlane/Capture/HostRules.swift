@@ -87,7 +87,7 @@ public struct HostRules: Sendable {
         "outbound", .redirect,
         workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
       inbound.prerouting,
-      Chain("strict", .input, inboundRefusals),
+      inboundRefusals(named: "strict"),
       Chain("keep_source", .beforeMasquerade, markReplies.isEmpty ? [] : Self.keepSource),
       Chain("replies", .reroute, inbound.output + markReplies + (workloads.isEmpty ? [] : [HoldRules.untagDirect])),
     ]
@@ -121,10 +121,10 @@ public struct HostRules: Sendable {
       // Never matches. When the host's last NAT rule goes, the kernel stops translating open connections.
       Chain("keep_nat", .redirect, ["tcp dport 0 redirect"]),
       Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
-      Chain("time_wait", .prerouting, InboundScope.endTimeWait(for: refused)),
-      Chain("inbound", .input, inboundRefusals),
+      Chain("time_wait", .prerouting, only: [Rule.newConnection], InboundScope.endTimeWait(for: refused)),
+      inboundRefusals(named: "inbound"),
       // After a running node has reinjected the connections that TPROXY missed.
-      Chain("closed_inbound", .beforeDelivery, inbound),
+      Chain("closed_inbound", .beforeDelivery, only: [Rule.newConnection], inbound),
     ]
     return PacketTable(name: Self.baseTableName, isOwned: false, chains: refusals + hooked, sets: StrictResets.declarations)
   }
@@ -151,9 +151,11 @@ public struct HostRules: Sendable {
     "oif \"lo\" meta mark \(TransparentProxy.mark) snat \($0) to \($0) saddr"
   }
 
-  private var inboundRefusals: [String] {
-    workloads.flatMap(\.strict).flatMap { $0.rules(StrictResets.counting + [Rule.reset]) }
+  private func inboundRefusals(named name: String) -> Chain {
+    let strict = workloads.flatMap(\.strict)
+    let rules = strict.flatMap { $0.rules(StrictResets.counting + [Rule.reset]) }
       + closedPorts.flatMap(\.scopes).flatMap { $0.rules(["ct state new \(Rule.newConnection) \(Rule.reset)"]) }
+    return Chain(name, .input, only: InboundScope.packets(of: strict), rules)
   }
 
   private var markReplies: [String] {

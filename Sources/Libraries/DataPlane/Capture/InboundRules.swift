@@ -3,7 +3,7 @@ import Networking
 /// The connections from other hosts that a rule is about: those to some ports, or to any port at which certain sockets listen.
 struct InboundScope: Hashable, Sendable {
   enum Kind: Hashable, Sendable {
-    case ports
+    case ports([UInt16])
     case listenersOfGroup
     /// Every listener of the network, and so also the node's own.
     case allListeners
@@ -17,7 +17,7 @@ struct InboundScope: Hashable, Sendable {
   /// Nil without a port.
   init?(ports: [UInt16], _ exclusions: Exclusions) {
     guard !ports.isEmpty else { return nil }
-    kind = .ports
+    kind = .ports(ports)
     match = "tcp dport \(Rule.set(ports))"
     self.exclusions = exclusions
   }
@@ -40,7 +40,18 @@ struct InboundScope: Hashable, Sendable {
     self.exclusions = exclusions
   }
 
-  var looksAtSockets: Bool { kind != .ports }
+  private var ports: [UInt16] { if case .ports(let ports) = kind { ports } else { [] } }
+
+  var looksAtSockets: Bool { ports.isEmpty }
+
+  /// Matches for all packets that the rules of these scopes can concern, the reinjected SYNs among them.
+  ///
+  /// At a declared port that is every packet from another host, whatever conntrack says: STRICT also ends open connections, and
+  /// the ACK of a SYN cookie has to find the node's listener.
+  static func packets(of scopes: [InboundScope]) -> [String] {
+    let declared = Set(scopes.flatMap(\.ports)).sorted()
+    return [Rule.newConnection] + (declared.isEmpty ? [] : ["iif != \"lo\" tcp dport \(Rule.set(declared))"])
+  }
 
   /// Applies statements to its packets, unless their source is excluded.
   func rules(_ statements: [String], in family: PacketTable.Family = .inet) -> [String] {
@@ -100,7 +111,7 @@ struct InboundRules: Sendable {
 
   var prerouting: Chain {
     let rules = refused.flatMap { $0.rules(["accept"]) } + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy)
-    return Chain("inbound", .prerouting, InboundScope.endTimeWait(for: captured) + rules)
+    return Chain("inbound", .prerouting, only: InboundScope.packets(of: captured), InboundScope.endTimeWait(for: captured) + rules)
   }
 
   /// For the output hook: the kernel answers the original of a reinjected SYN with a reset from port 0.
@@ -125,7 +136,7 @@ struct InboundRules: Sendable {
         }
       return scope.rules(actions.flatMap { action in signs.map { "\($0) \(action)" } }, in: family)
     }
-    return Chain("missed", .afterFirewall, rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
+    return Chain("missed", .afterFirewall, only: [Rule.newConnection], rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
   }
 
   private func ofReinjected(_ statements: [String]) -> [String] {

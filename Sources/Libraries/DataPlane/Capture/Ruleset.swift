@@ -77,6 +77,12 @@ struct Chain: Hashable {
     let lines = (hook.map { ["type \($0.rawValue); policy accept;"] } ?? []) + rules
     definition = rules.isEmpty ? "" : "  chain \(name) {\n\(lines.map { "    \($0)\n" }.joined())  }\n"
   }
+
+  /// A packet that fits none of the matches leaves at once, however many rules there are.
+  init(_ name: String, _ hook: Hook, only matches: [String], _ rules: [String]) {
+    let entries = rules.isEmpty ? [] : matches.map { "\($0) goto \(name)_rules" }
+    definition = Chain("\(name)_rules", nil, rules).definition + Chain(name, hook, entries).definition
+  }
 }
 
 /// Rules that the host and other network namespaces have in common.
@@ -85,6 +91,7 @@ enum Rule {
   static let dns = "meta l4proto { tcp, udp } th dport 53"
   /// Connection tracking that has just been turned on takes open connections for new ones. They must not be redirected.
   static let newConnection = "tcp flags & (syn | ack) == syn"
+  static let acceptOpenConnections: String = "tcp flags & (syn | ack) != syn accept"
   static let reset = "reject with tcp reset"
 
   static func acceptOutbound(_ exclusions: Exclusions, in family: PacketTable.Family = .inet) -> [String] {

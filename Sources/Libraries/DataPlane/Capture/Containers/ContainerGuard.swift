@@ -43,8 +43,8 @@ public struct ContainerGuard: Sendable {
     return PacketTable(
       name: tableName, isOwned: false,
       chains: [
-        Chain("time_wait", .prerouting, InboundScope.endTimeWait(for: [scope].compactMap(\.self))),
-        Chain("inbound", .beforeDelivery, inbound), Chain("outbound", .output, outbound),
+        Chain("time_wait", .prerouting, only: [Rule.newConnection], InboundScope.endTimeWait(for: [scope].compactMap(\.self))),
+        Chain("inbound", .beforeDelivery, only: [Rule.newConnection], inbound), Chain("outbound", .output, only: [Rule.newConnection], outbound),
       ])
   }
 
