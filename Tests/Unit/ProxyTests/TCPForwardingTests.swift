@@ -36,6 +36,23 @@ import Testing
     #expect(total(statistics, "istio_requests_total") == 0)
   }
 
+  @Test func `the bytes after urgent data arrive, although a read stops at its mark`() async throws {
+    let origin = Origin.echo()
+    let (echo, _) = try await TestMesh.database([TestMesh.endpoint(origin.port)]).serve(TestMesh.forward) { port -> String in
+      let wire = Wire.connect(port: port)
+      wire.send("open")
+      _ = wire.receive(until: "open")
+      // One packet, and so one event.
+      _ = Glibc.send(wire.descriptor, "before !", 8, Int32(MSG_OOB) | Int32(MSG_MORE))
+      wire.send("after")
+      let echo = wire.receive(until: "after")
+      wire.endSending()
+      _ = wire.receiveAll()
+      return echo
+    }
+    #expect(echo == "before after")
+  }
+
   @Test func `CONNECT to what cannot be reached is answered 503, and to what nobody knows 404`() async throws {
     let mesh = TestMesh.database([TestMesh.endpoint(closedPort())])
     let (answers, _) = try await mesh.serve(TestMesh.client) { port in

@@ -181,6 +181,10 @@ public enum ProxyLimits {
   static let halfCloseKeepAliveSeconds: Int32 = 10
   /// Bytes of access-log lines gathered before they are handed to the sink within a turn.
   static let logBatchBytes = 64 * 1024
+  /// Half a frame of HTTP/2. After a shorter write, more seldom follows in the same turn.
+  static let longWriteBytes: Int = 8 * 1024
+  /// More than one TLS record. A packet less saves more than the two calls for the cork cost.
+  static let corkedRecordsBytes: Int = 16 * 1024 + 1
   /// Bytes a relay moves before other connections get their turn.
   static let relayBytesPerTurn = 1024 * 1024
   /// Bytes read at once from an opaque connection, and so what a slow receiver can make a worker hold for each direction.

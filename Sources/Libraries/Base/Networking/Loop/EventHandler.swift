@@ -15,6 +15,8 @@ public struct Readiness: OptionSet, Sendable {
   public static let hangup = Readiness(rawValue: 8)
   /// The descriptor has a pending error (`Socket.pendingError`).
   public static let error = Readiness(rawValue: 16)
+  /// The peer has sent urgent data. A read stops at its mark, although more bytes may wait (tcp(7)).
+  public static let urgent: Readiness = Readiness(rawValue: 32)
 
   init(epoll events: UInt32) {
     var ready: Readiness = []
@@ -23,6 +25,7 @@ public struct Readiness: OptionSet, Sendable {
     if events & CL_EPOLLRDHUP != 0 { ready.formUnion([.peerClosed, .readable]) }
     if events & CL_EPOLLHUP != 0 { ready.formUnion([.hangup, .readable, .writable]) }
     if events & CL_EPOLLERR != 0 { ready.formUnion([.error, .readable, .writable]) }
+    if events & CL_EPOLLPRI != 0 { ready.insert(.urgent) }
     self = ready
   }
 }

@@ -158,7 +158,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   public func register(_ descriptor: Int32, _ handler: any EventHandler) throws(SystemError) -> Registration {
     assert(isOnLoop)
     let registration = slots.insert(handler, descriptor: descriptor)
-    let interest = CL_EPOLLIN | CL_EPOLLOUT | CL_EPOLLRDHUP | CL_EPOLLET
+    let interest = CL_EPOLLIN | CL_EPOLLOUT | CL_EPOLLRDHUP | CL_EPOLLPRI | CL_EPOLLET
     let code = cl_epoll_add(epoll, descriptor, interest, registration.data)
     guard code == 0 else {
       _ = slots.remove(registration)

@@ -29,6 +29,7 @@
 const uint32_t CL_EPOLLIN = EPOLLIN;
 const uint32_t CL_EPOLLOUT = EPOLLOUT;
 const uint32_t CL_EPOLLRDHUP = EPOLLRDHUP;
+const uint32_t CL_EPOLLPRI = EPOLLPRI;
 const uint32_t CL_EPOLLHUP = EPOLLHUP;
 const uint32_t CL_EPOLLERR = EPOLLERR;
 const uint32_t CL_EPOLLET = EPOLLET;

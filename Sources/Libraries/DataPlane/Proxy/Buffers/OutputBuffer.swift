@@ -35,6 +35,9 @@ struct OutputBuffer {
     return written > 0
   }
 
+  /// Makes room for a long body and its framing at once. Growing step by step would copy it twice.
+  mutating func expect(_ count: Int) { if count > ProxyLimits.outputKeptBytes { bytes.reserveCapacity(count + count / 4) } }
+
   mutating func removeAll() {
     sent = 0
     isBlocked = false
@@ -53,6 +56,10 @@ struct OutputBuffer {
   /// Writes what it can. `.bytes` when all is out, `.wouldBlock` when some is left, else the failure.
   mutating func flush(to stream: borrowing ByteStream) -> IOResult {
     if bytes.isEmpty { return .bytes(0) }
+    // OpenSSL writes each record by itself.
+    let corks = pending >= ProxyLimits.corkedRecordsBytes && stream.isTLS
+    if corks { stream.cork(true) }
+    defer { if corks { stream.cork(false) } }
     while sent < bytes.count {
       let result = bytes.withUnsafeBytes { raw in
         stream.write(UnsafeRawBufferPointer(rebasing: raw[sent...]))

@@ -87,19 +87,31 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
       reads += 1
       readOnce(into: buffer)
     }
+    deliver(buffer)
     worker.bulkBuffers.give(buffer)
   }
 
   private func readOnce(into buffer: ReadBuffer) {
     switch buffer.fill(from: stream) {
-    case .bytes:
+    case .bytes(let count):
       if !peerClosed, buffer.hasDrained(stream) { canRead = false }
-      receive(buffer.bytes)
-      buffer.removeAll()
+      // Long TLS records are gathered. Each would otherwise cut a frame in two, and both parts would take a write.
+      if count < ProxyLimits.longWriteBytes || buffer.count >= buffer.capacity / 2 { deliver(buffer) }
     case .wouldBlock: canRead = false
-    case .endOfStream: lost(.closed)
-    case .failed: lost(stream.certificateRefusal.map { .refused($0) } ?? .reset)
+    case .endOfStream: lost(.closed, after: buffer)
+    case .failed: lost(stream.certificateRefusal.map { .refused($0) } ?? .reset, after: buffer)
     }
+  }
+
+  private func deliver(_ buffer: ReadBuffer) {
+    if !buffer.isEmpty { receive(buffer.bytes) }
+    buffer.removeAll()
+  }
+
+  /// A session that fails at the last bytes still sends its GOAWAY.
+  private func lost(_ reason: HTTP2CarrierEnd, after buffer: ReadBuffer) {
+    deliver(buffer)
+    if session.failure == nil { lost(reason) }
   }
 
   // MARK: Writing
@@ -129,7 +141,9 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
         let room = backlog.room(in: stream.descriptor)
         guard room > 0 else { return }
         session.advance(to: worker.loop.now)
-        session.send(into: &output.bytes, upTo: min(room, ProxyLimits.framesPerWrite))
+        let limit = min(room, ProxyLimits.framesPerWrite)
+        output.expect(min(limit, session.bufferedBytes))
+        session.send(into: &output.bytes, upTo: limit)
         if isClosed { return }
         backlog.wrote(output.pending)
         if output.isEmpty { break }

@@ -98,7 +98,7 @@ struct ConnectRequest {
 
 /// The client's side of a tunnel that is a stream of an HTTP/2 connection.
 final class TunnelEnd: TCPEnd {
-  weak var observer: (any TCPEndObserver)?
+  var observer: (any TCPEndObserver)?
   private let exchange: Exchange
   /// Nil once the stream is over: it may carry another request by then, and so may the exchange.
   private var client: (any Downstream)?
@@ -129,7 +129,7 @@ final class TunnelEnd: TCPEnd {
       targetCount += count
       bytes = UnsafeRawBufferPointer(rebasing: bytes[count...])
     }
-    rest.append(contentsOf: bytes)
+    if !bytes.isEmpty { rest.append(contentsOf: bytes) }
   }
 
   /// Bytes may be there, or room.
@@ -215,15 +215,17 @@ final class TunnelEnd: TCPEnd {
     client.exchangeEnded(keepAlive: true)
   }
 
+  func askForRoom() -> Bool { lend(&client) { $0?.pendingOutput } ?? 0 < ProxyLimits.outputHighWater }
+
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult {
     guard let client else { return .failed(EPIPE) }
-    guard client.pendingOutput < ProxyLimits.outputHighWater else { return .wouldBlock }
+    guard askForRoom() else { return .wouldBlock }
     let part = UnsafeRawBufferPointer(rebasing: bytes.prefix(ProxyLimits.outputHighWater))
     part.withMemoryRebound(to: UInt8.self) { client.write($0) }
     return .bytes(part.count)
   }
 
-  func flush() { client?.flush() }
+  func flush() { lend(&client) { $0?.flush() } }
 
   func startKeepAlive() { (client as? HTTP2Downstream)?.connection.startKeepAlive() }
 

@@ -2,6 +2,7 @@ import CLinux
 import Glibc
 import HTTPCodec
 import Networking
+import Primitives
 import Traffic
 
 /// One side of a forwarded connection: a socket with or without TLS, or a stream of a multiplexed connection.
@@ -9,10 +10,13 @@ import Traffic
 /// Like a nonblocking socket: after `wouldBlock` the observer is told when to try again. All calls come on the worker's
 /// thread.
 protocol TCPEnd: AnyObject {
+  /// May be held until `close`. A weak reference would slow every count of the observer's references.
   var observer: (any TCPEndObserver)? { get set }
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult
   /// Whether another read would bring bytes without asking the kernel.
   var hasMore: Bool { get }
+  /// False where a write is known to block. The observer is then told when to try again.
+  func askForRoom() -> Bool
   /// Takes a prefix of the bytes.
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult
   /// Bytes that the other side is owed before those of the relay.
@@ -45,6 +49,7 @@ protocol TCPEnd: AnyObject {
 extension TCPEnd {
   var awaitsAnswer: Bool { false }
   var greeting: [UInt8] { [] }
+  func askForRoom() -> Bool { true }
   func greetingIsOut() {}
   func startKeepAlive() {}
   func resetOnCrash() {}
@@ -62,15 +67,22 @@ protocol TCPConnectObserver: AnyObject {
 }
 
 /// A socket as one end.
-final class SocketEnd: TCPEnd, EventHandler {
+final class SocketEnd: TCPEnd, EventHandler, TurnHandler {
   private enum Phase { case connecting, handshake, open, closed }
 
-  weak var observer: (any TCPEndObserver)?
+  var observer: (any TCPEndObserver)?
   private weak var connecting: (any TCPConnectObserver)?
   private var stream: ByteStream
   private let loop: EventLoop
   private var phase: Phase
   private var registration: Registration?
+  /// False from a read that has emptied the socket until the next event.
+  private var canRead: Bool = true
+  /// A short read does not prove that: the end of the stream, or the bytes after an urgent mark, bring no further event.
+  private var readsUntilBlocked: Bool = false
+  /// The turn of the last write that may be a part of a bulk transfer.
+  private var longWriteAt: Instant = .zero
+  private var isCorked: Bool = false
   /// The client waits for the answer to a CONNECT.
   var answersConnect = false
   var greeting: [UInt8] = []
@@ -107,6 +119,8 @@ final class SocketEnd: TCPEnd, EventHandler {
   func open() throws(SystemError) { registration = try loop.register(stream.descriptor, self) }
 
   func ready(_ readiness: Readiness) {
+    if readiness.contains(.readable) || stream.isTLS { canRead = true }
+    if !readiness.isDisjoint(with: [.peerClosed, .hangup, .error, .urgent]) { readsUntilBlocked = true }
     switch phase {
     case .connecting:
       guard !readiness.isDisjoint(with: [.writable, .error, .hangup]) else { return }
@@ -138,12 +152,22 @@ final class SocketEnd: TCPEnd, EventHandler {
   }
 
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
-    guard !early.isEmpty else { return stream.read(into: buffer) }
+    guard !early.isEmpty else { return canRead ? receive(into: buffer) : .wouldBlock }
     let part = early.prefix(buffer.count)
     part.withUnsafeBytes { buffer.copyMemory(from: $0) }
     early = early.dropFirst(part.count)
     if early.isEmpty { early = [] }
     return .bytes(part.count)
+  }
+
+  private func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
+    let result = stream.read(into: buffer)
+    switch result {
+    case .bytes(let count): canRead = readsUntilBlocked || !(stream.tls?.hasDrainedSocket ?? (count < buffer.count))
+    case .wouldBlock: canRead = buffer.isEmpty
+    case .endOfStream, .failed: break
+    }
+    return result
   }
 
   var hasMore: Bool { stream.hasMore }
@@ -161,6 +185,7 @@ final class SocketEnd: TCPEnd, EventHandler {
 
   /// Gives the connection to another owner, who has to know of the bytes that were read from here.
   func handOver() -> ByteStream {
+    uncork()
     if let registration { loop.deregister(registration) }
     registration = nil
     phase = .closed
@@ -189,7 +214,20 @@ final class SocketEnd: TCPEnd, EventHandler {
     _ = (greeting + Array(answer.utf8)).withUnsafeBytes { stream.write($0) }
   }
 
-  func write(_ bytes: UnsafeRawBufferPointer) -> IOResult { stream.write(bytes) }
+  func write(_ bytes: UnsafeRawBufferPointer) -> IOResult {
+    // A tunnel delivers a bulk transfer frame by frame. The frames of one turn share their packets.
+    if longWriteAt == loop.now, !isCorked, phase == .open {
+      isCorked = true
+      stream.cork(true)
+      loop.atEndOfTurn(self)
+    }
+    if bytes.count >= ProxyLimits.longWriteBytes { longWriteAt = loop.now }
+    return stream.write(bytes)
+  }
+
+  func turnEnded() { uncork() }
+
+  private func uncork() { if exchange(&isCorked, with: false) { stream.cork(false) } }
 
   func flush() {}
 
@@ -200,9 +238,10 @@ final class SocketEnd: TCPEnd, EventHandler {
   func endWriting() -> Bool { stream.endWriting() }
 
   func close(abortively: Bool) {
-    guard phase != .closed else { return }
-    phase = .closed
     observer = nil
+    guard phase != .closed else { return }
+    uncork()
+    phase = .closed
     connecting = nil
     if let registration { loop.deregister(registration) }
     registration = nil

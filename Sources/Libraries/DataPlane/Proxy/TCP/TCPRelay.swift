@@ -169,6 +169,8 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   /// Reads into the worker's scratch memory and writes from there; only what is not taken at once is kept.
   private func copy(_ flow: Flow, _ budget: inout Int) -> Progress {
+    // In a bulk transfer, the next bytes wait in the kernel rather than in a copy.
+    if flow.fullReads > 0, !flow.sink.askForRoom() { return .waits }
     let scratch = worker.relayScratch
     var count = 0
     // TLS hands out a record at a time: several of them leave together.
@@ -243,10 +245,11 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     if case .bytes(let count) = result {
       flow.moved &+= UInt64(count)
       budget -= count
+      // After a long read, the next burst is probably long too.
+      flow.fullReads = count < ProxyLimits.longWriteBytes ? 0 : ProxyLimits.fullReadsBeforeSplice
       return nil
     }
     flow.pipe = nil
-    flow.fullReads = 0
     worker.pipes.give(pipe)
     switch result {
     case .bytes, .wouldBlock: return .waits

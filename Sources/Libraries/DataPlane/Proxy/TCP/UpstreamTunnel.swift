@@ -8,10 +8,12 @@ import Traffic
 /// An opaque connection to another node: a CONNECT stream on a mesh connection that requests share (HBONE, as ztunnel
 /// speaks it), as an end of a relay.
 final class UpstreamTunnel: TCPEnd, UpstreamObserver {
-  weak var observer: (any TCPEndObserver)?
+  var observer: (any TCPEndObserver)?
   private weak var connecting: (any TCPConnectObserver)?
   private var head: RequestHead
   private var upstream: (any Upstream)?
+  /// The stream's own bytes, during `upstreamBody` only. They follow `arrived`.
+  private var arriving: UnsafeRawBufferPointer = .init(start: nil, count: 0)
   /// Bytes that came and were not taken.
   private var arrived: [UInt8] = []
   private var arrivedAt = 0
@@ -70,11 +72,19 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   }
 
   func upstreamBody(_ bytes: UnsafeBufferPointer<UInt8>) {
-    arrived.append(contentsOf: bytes)
+    // Reading may resume the stream, which then delivers from within this call.
+    keepArriving()
+    arriving = UnsafeRawBufferPointer(bytes)
     observer?.endReady(self)
+    keepArriving()
     guard arrived.count - arrivedAt >= ProxyLimits.outputHighWater, !isPaused else { return }
     isPaused = true
     upstream?.pause()
+  }
+
+  private func keepArriving() {
+    if !arriving.isEmpty { arrived.append(contentsOf: arriving) }
+    arriving = .init(start: nil, count: 0)
   }
 
   func upstreamEnded(trailers: HeaderBlock?) {
@@ -105,6 +115,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     let waiting = arrived.count - arrivedAt
     guard waiting > 0 else {
+      if !arriving.isEmpty { return takeArriving(into: buffer) }
       if hasEnded { return .endOfStream }
       return failure == 0 ? .wouldBlock : .failed(failure)
     }
@@ -124,20 +135,30 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
     return .bytes(count)
   }
 
-  var hasMore: Bool { arrivedAt < arrived.count }
+  private func takeArriving(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
+    let count = min(buffer.count, arriving.count)
+    buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: arriving[..<count]))
+    arriving = UnsafeRawBufferPointer(rebasing: arriving[count...])
+    return .bytes(count)
+  }
+
+  var hasMore: Bool { arrivedAt < arrived.count || !arriving.isEmpty }
+
+  func askForRoom() -> Bool {
+    if lend(&upstream, to: { $0?.pendingOutput }) ?? 0 < ProxyLimits.outputHighWater { return true }
+    upstream?.waitForRoom()
+    flush()
+    return false
+  }
 
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult {
     guard failure == 0, let upstream else { return .failed(EPIPE) }
-    guard upstream.pendingOutput < ProxyLimits.outputHighWater else {
-      upstream.waitForRoom()
-      upstream.flush()
-      return .wouldBlock
-    }
+    guard askForRoom() else { return .wouldBlock }
     bytes.withMemoryRebound(to: UInt8.self) { upstream.write($0) }
     return .bytes(bytes.count)
   }
 
-  func flush() { upstream?.flush() }
+  func flush() { lend(&upstream) { $0?.flush() } }
 
   func endWriting() -> Bool {
     guard !hasEndedWriting else { return true }

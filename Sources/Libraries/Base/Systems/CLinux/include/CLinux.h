@@ -24,6 +24,7 @@ typedef struct {
 extern const uint32_t CL_EPOLLIN;
 extern const uint32_t CL_EPOLLOUT;
 extern const uint32_t CL_EPOLLRDHUP;
+extern const uint32_t CL_EPOLLPRI;
 extern const uint32_t CL_EPOLLHUP;
 extern const uint32_t CL_EPOLLERR;
 extern const uint32_t CL_EPOLLET;
