@@ -82,13 +82,10 @@ public final class AuthorizationRules: Sendable, Hashable {
   public let index: AuthorizationRuleIndex?
   let looksAtHeaders: Bool
 
-  /// Below so many rules, looking at each costs less than asking the index.
-  static let indexedMin = 5
-
   public init(_ rules: [AuthorizationRule]) {
     self.rules = rules
     origins = rules.map(\.origin)
-    index = rules.count < Self.indexedMin ? nil : AuthorizationRuleIndex(rules)
+    index = AuthorizationRuleIndex(rules)
     looksAtHeaders = rules.contains { rule in
       (rule.operations.flatMap(\.self) + rule.conditions).contains { if case .header = $0.attribute { true } else { false } }
     }
