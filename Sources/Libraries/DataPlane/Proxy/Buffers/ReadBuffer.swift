@@ -99,7 +99,7 @@ struct ReadBufferPool {
 
   mutating func take() -> ReadBuffer { free.popLast() ?? ReadBuffer(capacity: bytes) }
 
-  mutating func give(_ buffer: ReadBuffer) {
+  mutating func give(_ buffer: consuming ReadBuffer) {
     guard buffer.capacity == bytes, free.count < kept else { return }
     buffer.removeAll()
     free.append(buffer)

@@ -60,8 +60,10 @@ extension Exchange {
     if written.keepsServer { return }
     if let name = written.server {
       headers.set(Names.server, Array(name.utf8))
+    } else if peers.inbound != nil || isGateway {
+      headers.set(Names.serverIstioEnvoy)
     } else {
-      headers.set(peers.inbound != nil || isGateway ? Names.serverIstioEnvoy : Names.serverEnvoy)
+      headers.set(Names.serverEnvoy)
     }
   }
 }

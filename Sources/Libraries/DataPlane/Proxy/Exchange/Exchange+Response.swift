@@ -58,7 +58,7 @@ extension Exchange: UpstreamObserver {
 
   /// Writes the upstream's head to the client, with what the mesh adds.
   private func passOn(_ response: inout ResponseHead) {
-    guard let client, let upstream = attempt.upstream else { return }
+    guard let client, attempt.upstream != nil else { return }
     phase = .responding
     cancelTimers(keepingTotal: true)
     judge(response)
@@ -67,7 +67,7 @@ extension Exchange: UpstreamObserver {
     info.responseMoved = now
     if case .length = response.framing { info.hasLength = true }
     info.details = "via_upstream"
-    info.upstreamLocalAddress = !worker.state.isLogging ? "" : upstream.localAddressText
+    info.upstreamLocalAddress = !worker.state.isLogging ? "" : attempt.upstream?.localAddressText ?? ""
     editResponse(&response)
     if peers.inbound != nil, head.wantsUpgrade, (200..<300).contains(response.status), let name = ResponseFields.notSwitched {
       response.headers.add(name, Names.yes)
@@ -392,6 +392,6 @@ extension Exchange: UpstreamObserver {
 
   func stopWaiting() {
     attempt.queue?.remove(self)
-    pipeline?.cancel()
+    if pipeline?.pending != nil { pipeline?.cancel() }
   }
 }

@@ -238,8 +238,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     timer = .none
     phase = .idle
     canRead = true
-    let observer = observer
-    self.observer = nil
+    let observer = observer.take()
     if let observer { observer.upstreamConnected(self) } else { close() }
   }
 
@@ -385,8 +384,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     let isClean =
       reusable && head.keepsAlive && !peerClosed && requestsCarried < terms.requestsMax && requestIsWhole && output.isEmpty
       && input?.isEmpty ?? true && key.allowsReuse && worker.loop.now < endsBy
-    let observer = observer
-    self.observer = nil
+    let observer = observer.take()
     if isClean {
       phase = .idle
       idleSince = worker.loop.now
@@ -401,8 +399,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   private func fail(_ reason: UpstreamFailure.Reason) {
-    let observer = observer
-    self.observer = nil
+    let observer = observer.take()
     let isBusy = phase == .busy || phase == .tunnel
     let isStale = isBusy && requestsCarried > 1 && !hasReceived
     if isStale { worker.upstreams.learnClose(key, after: idledFor) }

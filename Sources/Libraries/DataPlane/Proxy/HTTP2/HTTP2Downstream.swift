@@ -6,6 +6,7 @@ import Primitives
 /// One request of an HTTP/2 client: a stream, with the exchange that serves it. Used for stream after stream.
 final class HTTP2Downstream: Downstream {
   let connection: HTTP2DownstreamConnection
+  private let session: HTTP2Session
   let exchange: Exchange
   /// Nil once the stream is over.
   private(set) var stream: HTTP2Stream?
@@ -27,11 +28,10 @@ final class HTTP2Downstream: Downstream {
 
   init(on connection: HTTP2DownstreamConnection) {
     self.connection = connection
+    session = connection.session
     exchange = Exchange(for: connection.caller, worker: connection.worker)
     exchange.client = self
   }
-
-  private var session: HTTP2Session { connection.session }
 
   // MARK: What arrives
 
@@ -64,7 +64,7 @@ final class HTTP2Downstream: Downstream {
       exchange.pumpRequestBody()
       let rest = arriving
       arriving = UnsafeBufferPointer(start: nil, count: 0)
-      waiting.append(contentsOf: rest)
+      if !rest.isEmpty { waiting.append(contentsOf: rest) }
     } else {
       waiting.append(contentsOf: bytes)
     }

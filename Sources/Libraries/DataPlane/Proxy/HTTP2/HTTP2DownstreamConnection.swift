@@ -67,7 +67,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   var backlogs: [Backlog] { requests.compactMap(\.backlog) }
 
   func process() { flush() }
-  func flush() { carrier?.flush() }
+  func flush() { lend(&carrier) { $0?.flush() } }
 
   func adopt(_ state: ServingState) {
     manager = state.manager(of: caller)

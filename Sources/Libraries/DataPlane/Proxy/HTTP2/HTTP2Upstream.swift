@@ -6,6 +6,7 @@ import Primitives
 /// One try as a stream of an HTTP/2 connection to an endpoint. Used for stream after stream of its connection.
 final class HTTP2Upstream: Upstream, TurnHandler {
   private let connection: HTTP2UpstreamConnection
+  private let session: HTTP2Session
   private var stream: HTTP2Stream?
   /// Held while a request is carried; cleared at its end, so the two do not keep each other.
   private(set) var observer: (any UpstreamObserver)?
@@ -36,9 +37,11 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   /// Counts the requests it has carried.
   private var use: UInt64 = 0
 
-  init(on connection: HTTP2UpstreamConnection) { self.connection = connection }
+  init(on connection: HTTP2UpstreamConnection) {
+    self.connection = connection
+    session = connection.session
+  }
 
-  private var session: HTTP2Session { connection.session }
   var addressText: String { connection.addressText }
   var localAddressText: String { connection.localAddressText }
   var isHTTP2: Bool { true }

@@ -196,7 +196,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// Between sites all connections share the borders' own, so a further one would gain nothing.
   func noteBulk() { if isMesh, route == nil { bulkUntil = worker.loop.now + BulkMeter.interval } }
 
-  func flush() { carrier?.flush() }
+  func flush() { lend(&carrier) { $0?.flush() } }
 
   /// The client is to write what it has been given, once everything that came is taken.
   func touch(_ observer: any UpstreamObserver) {
@@ -205,13 +205,10 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private func flushTouched() {
     guard !touched.isEmpty else { return }
-    let observers = touched
-    touched = []
+    var observers = exchange(&touched, with: [])
     for observer in observers { observer.flushClient() }
-    if touched.isEmpty {
-      touched = observers
-      touched.removeAll(keepingCapacity: true)
-    }
+    observers.removeAll(keepingCapacity: true)
+    if touched.isEmpty { touched = observers }
   }
 
   /// Takes no more requests, and ends with the last of those it has.

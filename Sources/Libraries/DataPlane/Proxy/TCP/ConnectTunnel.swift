@@ -225,7 +225,7 @@ final class TunnelEnd: TCPEnd {
     return .bytes(part.count)
   }
 
-  func flush() { lend(&client) { $0?.flush() } }
+  func flush() { client?.flush() }
 
   func startKeepAlive() { (client as? HTTP2Downstream)?.connection.startKeepAlive() }
 

@@ -14,13 +14,13 @@ final class ClusterState {
 }
 
 /// The clusters of the worker's current snapshot, by index; each made when a request first needs it.
-struct ClusterManager {
+final class ClusterManager {
   private var snapshot: MeshSnapshot?
   private var loads = LoadTable()
   private var clusters: [ClusterState?] = []
 
   /// Takes another snapshot. Of one that follows the last only what has changed is looked at.
-  mutating func install(_ new: MeshSnapshot, _ loads: LoadTable) {
+  func install(_ new: MeshSnapshot, _ loads: LoadTable) {
     let isNext = snapshot.map { old in new.changes?.follows(old.changes) ?? false } ?? false
     let changed = isNext ? new.changes?.clusters ?? [] : Array(new.clusters.indices)
     // By what the workers share of a cluster, which stays the same over snapshots.
@@ -79,13 +79,11 @@ struct ClusterManager {
   }
 
   subscript(_ cluster: ClusterIndex) -> ClusterState? {
-    mutating get {
       guard clusters.indices.contains(cluster) else { return nil }
       if let state = clusters[cluster] { return state }
       guard let snapshot else { return nil }
       let state = ClusterState(snapshot.clusters[cluster], loads.entry(cluster, of: snapshot.clusters[cluster]))
       clusters[cluster] = state
       return state
-    }
   }
 }

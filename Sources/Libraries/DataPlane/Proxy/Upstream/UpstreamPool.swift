@@ -147,8 +147,7 @@ final class UpstreamPool {
   var capacity = ProxyLimits.idleUpstreams
 
   func give(_ connection: HTTP1Upstream) {
-    let shelf = connection.shelf ?? shelf(for: connection.key)
-    connection.shelf = nil
+    let shelf = connection.shelf.take() ?? shelf(for: connection.key)
     guard count < capacity else { return connection.close() }
     count += 1
     connection.startIdleTimer()

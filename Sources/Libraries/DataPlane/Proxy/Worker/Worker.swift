@@ -46,7 +46,7 @@ final class Worker: TurnHandler {
   var pipes = SplicePipePool()
   let upstreams = UpstreamPool()
   var http2Upstreams = HTTP2UpstreamPool()
-  var clusterManager = ClusterManager()
+  let clusterManager: ClusterManager = .init()
   var connectionQueues = ConnectionQueues()
   var mirrors = MirrorBudget()
   var telemetry: RequestTelemetry
