@@ -245,11 +245,10 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     if case .bytes(let count) = result {
       flow.moved &+= UInt64(count)
       budget -= count
-      // After a long read, the next burst is probably long too.
-      flow.fullReads = count < ProxyLimits.longWriteBytes ? 0 : ProxyLimits.fullReadsBeforeSplice
       return nil
     }
     flow.pipe = nil
+    flow.fullReads = 0
     worker.pipes.give(pipe)
     switch result {
     case .bytes, .wouldBlock: return .waits
