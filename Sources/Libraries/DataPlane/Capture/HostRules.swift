@@ -153,7 +153,8 @@ public struct HostRules: Sendable {
 
   private func inboundRefusals(named name: String) -> Chain {
     let strict = workloads.flatMap(\.strict)
-    let rules = strict.flatMap { $0.rules(StrictResets.counting + [Rule.reset]) }
+    let rules =
+      strict.flatMap { $0.rules(StrictResets.counting + [Rule.reset]) }
       + closedPorts.flatMap(\.scopes).flatMap { $0.rules(["ct state new \(Rule.newConnection) \(Rule.reset)"]) }
     return Chain(name, .input, only: InboundScope.packets(of: strict), rules)
   }

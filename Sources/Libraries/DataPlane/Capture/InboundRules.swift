@@ -111,7 +111,8 @@ struct InboundRules: Sendable {
 
   var prerouting: Chain {
     let rules = refused.flatMap { $0.rules(["accept"]) } + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy)
-    return Chain("inbound", .prerouting, only: InboundScope.packets(of: captured), InboundScope.endTimeWait(for: captured) + rules)
+    return Chain(
+      "inbound", .prerouting, only: InboundScope.packets(of: captured), InboundScope.endTimeWait(for: captured) + rules)
   }
 
   /// For the output hook: the kernel answers the original of a reinjected SYN with a reset from port 0.
@@ -136,7 +137,8 @@ struct InboundRules: Sendable {
         }
       return scope.rules(actions.flatMap { action in signs.map { "\($0) \(action)" } }, in: family)
     }
-    return Chain("missed", .afterFirewall, only: [Rule.newConnection], rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
+    return Chain(
+      "missed", .afterFirewall, only: [Rule.newConnection], rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
   }
 
   private func ofReinjected(_ statements: [String]) -> [String] {

@@ -44,7 +44,8 @@ public struct ContainerGuard: Sendable {
       name: tableName, isOwned: false,
       chains: [
         Chain("time_wait", .prerouting, only: [Rule.newConnection], InboundScope.endTimeWait(for: [scope].compactMap(\.self))),
-        Chain("inbound", .beforeDelivery, only: [Rule.newConnection], inbound), Chain("outbound", .output, only: [Rule.newConnection], outbound),
+        Chain("inbound", .beforeDelivery, only: [Rule.newConnection], inbound),
+        Chain("outbound", .output, only: [Rule.newConnection], outbound),
       ])
   }
 

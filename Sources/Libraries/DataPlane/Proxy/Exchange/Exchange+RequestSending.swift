@@ -125,7 +125,9 @@ extension Exchange {
     lend(&attempt.upstream) { $0?.end(trailers: trailers) }
   }
 
-  private var requestTrailers: HeaderBlock? { if let filters { filters.requestTrailers } else { lend(&client) { $0?.requestTrailers } } }
+  private var requestTrailers: HeaderBlock? {
+    if let filters { filters.requestTrailers } else { lend(&client) { $0?.requestTrailers } }
+  }
 
   /// Copies go out once the whole request is known and admitted; one too long to keep is not mirrored.
   func sendMirrors(_ body: [UInt8]) {
@@ -138,7 +140,9 @@ extension Exchange {
   }
 
   private var canTakeBody: Bool {
-    if attempt.isReady, let pending = lend(&attempt.upstream, to: { $0?.pendingOutput }) { return pending < ProxyLimits.outputHighWater }
+    if attempt.isReady, let pending = lend(&attempt.upstream, to: { $0?.pendingOutput }) {
+      return pending < ProxyLimits.outputHighWater
+    }
     if managed?.buffer.isHolding == true { return holdBody() }
     return body.replay.count < ProxyLimits.retryBodyBytes
       || body.replay.count < pipeline?.pending?.bodyBytesWanted ?? 0 && holdBody()

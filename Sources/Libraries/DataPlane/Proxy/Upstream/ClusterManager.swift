@@ -79,11 +79,11 @@ final class ClusterManager {
   }
 
   subscript(_ cluster: ClusterIndex) -> ClusterState? {
-      guard clusters.indices.contains(cluster) else { return nil }
-      if let state = clusters[cluster] { return state }
-      guard let snapshot else { return nil }
-      let state = ClusterState(snapshot.clusters[cluster], loads.entry(cluster, of: snapshot.clusters[cluster]))
-      clusters[cluster] = state
-      return state
+    guard clusters.indices.contains(cluster) else { return nil }
+    if let state = clusters[cluster] { return state }
+    guard let snapshot else { return nil }
+    let state = ClusterState(snapshot.clusters[cluster], loads.entry(cluster, of: snapshot.clusters[cluster]))
+    clusters[cluster] = state
+    return state
   }
 }
