@@ -7,7 +7,11 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
   public private(set) var candidate: AnswerCounts = .init()
   public private(set) var baseline: AnswerCounts = .init()
 
-  init() {}
+  /// - Parameter failures: the judge that has counted them so far.
+  init(failures: Judge = Judge()) {
+    candidate.failures = failures.candidate.failures
+    baseline.failures = failures.baseline.failures
+  }
 
   mutating func observe(candidate: AnswerCounts, baseline: AnswerCounts, failureLimit: Double) {
     self.candidate.add(candidate)

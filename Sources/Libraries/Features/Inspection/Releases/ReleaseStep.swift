@@ -83,6 +83,7 @@ public struct ReleaseJudges: Hashable, Sendable, Codable {
   init(failures: Judge, slowness: Judge) {
     self.failures = failures
     self.slowness = slowness
+    regressions = RegressionJudges(failures: failures)
   }
 
   public mutating func observe(_ step: ReleaseStep, failureLimit: Double) {
