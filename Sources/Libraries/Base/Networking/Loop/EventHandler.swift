@@ -16,7 +16,7 @@ public struct Readiness: OptionSet, Sendable {
   /// The descriptor has a pending error (`Socket.pendingError`).
   public static let error = Readiness(rawValue: 16)
   /// The peer has sent urgent data. A read stops at its mark, although more bytes may wait (tcp(7)).
-  public static let urgent: Readiness = Readiness(rawValue: 32)
+  public static let urgent: Readiness = .init(rawValue: 32)
 
   init(epoll events: UInt32) {
     var ready: Readiness = []
