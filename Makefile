@@ -44,8 +44,8 @@ unit: libraries ## build and run one Swift suite: T=Target [CASE=words]
 
 ci: export MESH_STRICT := 1
 ci: export MESH_ALL_SEEDS := 1
-ci: libraries ## make test, and then the long stages (root): TURN=group
-	$(stages) --ci $(STAGES)
+ci: libraries ## make test, and then the long stages (root): TURN=group, MINUTES=n
+	$(stages) --ci $(if $(MINUTES),--minutes $(MINUTES)) $(STAGES)
 
 lint: ## check the format of the sources, and the scripts for mistakes
 	$(call say,checking the scripts)

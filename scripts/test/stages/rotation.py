@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 import zlib
+from collections.abc import Sequence
+
+from schedule import Stage
 
 
 @dataclasses.dataclass(frozen=True)
@@ -54,3 +57,9 @@ GROUPS: tuple[Group, ...] = (
 def group_of(commit: str) -> Group:
     """The same group on every machine. Any text will do for a commit, also the empty one of a tree without git."""
     return GROUPS[zlib.crc32(commit.encode()) % len(GROUPS)]
+
+
+def in_order_of(commit: str, stages: Sequence[Stage]) -> list[Stage]:
+    """Each commit begins with another stage, so that the same ones do not always miss their turn."""
+    first = zlib.adler32(commit.encode()) % len(stages)
+    return [*stages[first:], *stages[:first]]

@@ -31,6 +31,11 @@ class Stage:
     remarks: tuple[str, ...] = ()
     # Its output is shown while it runs.
     is_echoed: bool = False
+    # Set for a stage that takes turns with others where a run has too little time for all: the minutes that it needs on a slow machine.
+    turn_minutes: float | None = None
+
+    def misses_turn(self, minutes_left: float) -> bool:
+        return self.turn_minutes is not None and self.turn_minutes > minutes_left
 
 
 def chosen(stages: Sequence[Stage], names: Collection[str]) -> list[Stage]:
@@ -45,10 +50,17 @@ def chosen(stages: Sequence[Stage], names: Collection[str]) -> list[Stage]:
 
 
 def next_stage(waiting: Sequence[Stage], running: Sequence[Stage], pools: Mapping[str, Pool]) -> Stage | None:
-    """The first stage that waits for no other and has room. One that is wider than its pool runs there alone."""
+    """The first stage that waits for no other and has room. One that is wider than its pool runs there alone.
+
+    None overtakes a stage that only waits for room, or a wide one would always be the last.
+    """
     unfinished = {stage.name for stage in (*waiting, *running)}
+    full: set[str] = set()
     for stage in waiting:
+        if stage.pool in full or not unfinished.isdisjoint(stage.needs + stage.after):
+            continue
         taken = sum(other.lanes for other in running if other.pool == stage.pool)
-        if unfinished.isdisjoint(stage.needs + stage.after) and (not taken or taken + stage.lanes <= pools[stage.pool].lanes):
+        if not taken or taken + stage.lanes <= pools[stage.pool].lanes:
             return stage
+        full.add(stage.pool)
     return None

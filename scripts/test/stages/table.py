@@ -40,6 +40,7 @@ PROCESSES = r"^(NodesTests\.ProcessTests/|ConformanceTests\.)"
 # They run as three stages, divided by their names.
 PROCESSES_A_TO_G, PROCESSES_H_TO_R = (rf"^NodesTests\.ProcessTests/[{letters}]" for letters in ("A-G", "H-R"))
 MUTATED_INPUTS = r"^FuzzTests\.MutationTests/"
+COMMIT: str = subprocess.run("git rev-parse HEAD", shell=True, cwd=os.path.dirname(__file__), capture_output=True, text=True).stdout.strip()
 
 
 def group_in_turn() -> rotation.Group:
@@ -49,8 +50,7 @@ def group_in_turn() -> rotation.Group:
         if name not in named:
             raise SystemExit(f"error: TURN is one of: {' '.join(named)}")
         return named[name]
-    head = subprocess.run("git rev-parse HEAD", shell=True, cwd=os.path.dirname(__file__), capture_output=True, text=True)
-    return rotation.group_of(head.stdout.strip())
+    return rotation.group_of(COMMIT)
 
 
 TURN = group_in_turn()
@@ -111,32 +111,23 @@ PREPARATIONS = [
     Stage("earlier", "earlier", ["make", "-s", "earlier", f"COMMITS={' '.join(TURN.commits)}"], after=("packages",)),
 ]
 
-LONG = [
-    Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
-    suites("mutated-inputs", "--filter", MUTATED_INPUTS),
-    Stage("package", "compute", ["scripts/package/release", PROGRAM, ".build/package"], needs=("release",)),
-    suites("processes-1", "--filter", PROCESSES_A_TO_G),
-    suites("processes-2", "--filter", PROCESSES_H_TO_R),
-    suites("processes-3", "--filter", PROCESSES, "--skip", f"{PROCESSES_A_TO_G}|{PROCESSES_H_TO_R}"),
-    in_turn(TURN),
+# A machine that is too slow for all of these within MINUTES runs as many as fit.
+AS_TIME_ALLOWS: list[Stage] = [
     ring("stateful", lanes=2),
     ring("compose", lanes=2),
-    ring("capture"),
+    ring("problems", lanes=2),
+    ring("trials", lanes=2),
     ring("unnoticed"),
     ring("shop"),
     ring("xds"),
     ring("chaos-bootstrap", "chaos_bootstrap", "--seed=1"),
     ring("filters", "filters", "filters_host", "filters_scripts"),
-    ring("reload"),
     ring("lasting"),
     ring("login", "login", "guard_gaps"),
-    ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
-    ring("problems", lanes=2),
     ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
     ring("explain", "explain_properties", "--seed=1"),
     ring("acme"),
     ring("expose"),
-    ring("trials", lanes=2),
     ring("sites", "sites", "sites_routing", "sites_istio"),
     ring("many-nodes", "many_nodes", "own_changes"),
     ring("releases"),
@@ -146,15 +137,31 @@ LONG = [
     ring("udp", "udp", "error_pages"),
     ring("rights", "rights_users", "rights_teams", "rights_harden"),
     ring("worker-nodes", "rights_workers", "rights_trust"),
-    Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("dual-stack", "dual_stack", "ipv6_only"),
     ring("moving-address", "moving_address"),
     ring("dashboard"),
-    ring("symbols", "symbols", "oldest_libraries"),
-    ring("upgrade", "upgrade", "preparations", "expose_upgrade", after=("earlier",)),
+]
+# Those that take longer than the others.
+TURN_MINUTES: dict[str, float] = {"compose": 12, "problems": 12}
+
+LONG = [
+    Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
+    suites("mutated-inputs", "--filter", MUTATED_INPUTS),
+    Stage("package", "compute", ["scripts/package/release", PROGRAM, ".build/package"], needs=("release",)),
+    suites("processes-1", "--filter", PROCESSES_A_TO_G),
+    suites("processes-2", "--filter", PROCESSES_H_TO_R),
+    suites("processes-3", "--filter", PROCESSES, "--skip", f"{PROCESSES_A_TO_G}|{PROCESSES_H_TO_R}"),
+    in_turn(TURN),
     # It judges how long failures last, and makes load of its own.
     ring("chaos", "history", "chaos", lanes=2),
     tour("release-tour", PROGRAM, "release"),
+    ring("capture"),
+    ring("reload"),
+    ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
+    Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
+    ring("symbols", "symbols", "oldest_libraries"),
+    ring("upgrade", "upgrade", "preparations", "expose_upgrade", after=("earlier",)),
+    *(dataclasses.replace(stage, turn_minutes=TURN_MINUTES.get(stage.name, 6)) for stage in rotation.in_order_of(COMMIT, AS_TIME_ALLOWS)),
     # Alone: timers that fire while valgrind waits for the processor would be counted.
     shipped("counts", "scripts/test/in-own-network", "make", "-s", "--assume-old=load", "counts", "OPTIONS=--socket-calls",
             lanes=POOLS["clock"].lanes, after=("debug", "earlier")),

@@ -37,6 +37,18 @@ def test_a_wide_stage_waits_for_its_lanes_and_keeps_them():
     assert (next_stage([wide], [narrow], POOLS), next_stage([wide], [], POOLS), next_stage([narrow], [wide], POOLS)) == (None, wide, None)
 
 
+def test_a_wide_stage_is_not_overtaken():
+    assert next_stage([stage("wide", lanes=2), stage("later")], [stage("narrow")], POOLS) is None
+
+
+def test_only_a_stage_that_takes_turns_is_left_out_for_time_and_the_table_says_so(tmp_path):
+    stages = [stage("long", turn_minutes=1000), stage("short", turn_minutes=1), stage("always")]
+    assert [result.verdict for result in run(stages, POOLS, tmp_path, is_strict=True)] == ["passed"] * 3
+    assert [result.verdict for result in run(stages, POOLS, tmp_path, is_strict=True, minutes=0)] == ["skipped", "skipped", "passed"]
+    results = run(stages, POOLS, tmp_path, is_strict=True, minutes=500)
+    assert re.findall(r"^(\w+) .*NOT RUN", report(results, 0, "logs"), re.M) == ["long"]
+
+
 def test_a_stage_is_chosen_with_its_needs():
     assert [one.name for one in chosen(table.STAGES, ["reload"])] == ["release", "reload"]
     with pytest.raises(ValueError, match="no stage relaod"):
