@@ -28,6 +28,9 @@ func release(_ flags: [String]) -> [SwiftSetting] { isUnoptimised ? [] : [.unsaf
 /// Code that runs once for each change, not once for each request: small, because what is mapped of the program is most
 /// of an idle node's memory. The two passes for tight loops would take an eighth of the optimiser's time.
 let small = release(["-Osize"] + ["loop-invariant-code-motion", "bcopts"].flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] })
+/// A variable then keeps its object only until its last use, which spares retains. Only for targets in which the moment of a release
+/// cannot be observed: they have no `deinit` and no weak reference.
+let earlyReleases: [SwiftSetting] = release(["-Xfrontend", "-enable-lexical-lifetimes=false"])
 /// The functions of a request lie next to each other. `make function-order` writes the list.
 let functionOrder = [
   "--symbol-ordering-file=\(Context.packageDirectory)/Sources/mesh-node/function-order.txt", "--no-warn-symbol-ordering",
@@ -90,8 +93,8 @@ let base = group(
     .target(name: "Problems", swiftSettings: pure + small),
     .target(name: "Protobuf", swiftSettings: pure),
     .target(name: "Telemetry", dependencies: ["Primitives", "Protobuf"], swiftSettings: pure),
-    .target(name: "HTTPCodec", dependencies: ["Primitives"], swiftSettings: pure),
-    .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec"], swiftSettings: strict),
+    .target(name: "HTTPCodec", dependencies: ["Primitives"], swiftSettings: pure + earlyReleases),
+    .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec"], swiftSettings: strict + earlyReleases),
     .target(name: "JOSE", dependencies: ["Primitives", "COpenSSL"], swiftSettings: strict + small),
     .target(name: "WebAssembly", swiftSettings: strict),
     .target(name: "Networking", dependencies: ["Primitives", "CLinux", "COpenSSL"], swiftSettings: strict),

@@ -31,6 +31,33 @@ import Testing
     #expect(pair.client.session.openStreams == 0)
   }
 
+  private func dataLengths(streams: Int, peerAllows: UInt32, limits: HTTP2Limits = .mesh, upTo limit: Int = 131_072) throws
+    -> [Int]
+  {
+    let client = Side.client(limits: limits, settings: [(4, 1 << 20), (5, peerAllows)])
+    // WINDOW_UPDATE of the connection, by 16 MiB.
+    client.take([0, 0, 4, 8, 0, 0, 0, 0, 0, 1, 0, 0, 0])
+    let opened = try (0..<streams).map { _ in try #require(client.session.request(request("POST /"), ends: false)) }
+    _ = client.flush()
+    for stream in opened { _ = client.write(stream, Array(repeating: 1, count: 200_000)) }
+    return SentFrame.all(client.flush(upTo: limit)).map(\.payload.count)
+  }
+
+  @Test func `A frame is long only where both sides allow it, and within its stream's share of the write`() throws {
+    #expect(try dataLengths(streams: 1, peerAllows: 1 << 20) == [131_072])
+    #expect(try dataLengths(streams: 1, peerAllows: 16_384).max() == 16_384)
+    #expect(try dataLengths(streams: 1, peerAllows: 1 << 20, limits: .upstream).max() == 16_384)
+    #expect(try dataLengths(streams: 4, peerAllows: 1 << 20).max() == 32_768)
+    #expect(try dataLengths(streams: 1, peerAllows: 1 << 20, upTo: 1300) == [1300])
+  }
+
+  @Test func `A frame above the announced size ends the connection`() {
+    let unknownFrame: [UInt8] = [0xEE, 0, 0, 0, 0, 0]
+    #expect(Side.server(limits: .mesh).take([2, 0, 0] + unknownFrame) == nil)
+    #expect(Side.server(limits: .mesh).take([2, 0, 1] + unknownFrame)?.code == .frameSizeError)
+    #expect(Side.server(limits: .downstream).take([0, 0x40, 1] + unknownFrame)?.code == .frameSizeError)
+  }
+
   @Test func `An answer whose head cannot be sent ends its stream`() throws {
     var limits = HTTP2Limits.mesh
     limits.sentHeadBytes = 10_000

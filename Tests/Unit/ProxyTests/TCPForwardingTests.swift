@@ -53,6 +53,22 @@ import Testing
     #expect(echo == "before after")
   }
 
+  @Test func `the bytes after urgent data arrive in a bulk transfer, too`() async throws {
+    let origin = Origin.echo()
+    let (echo, _) = try await TestMesh.database([TestMesh.endpoint(origin.port)]).serve(TestMesh.forward) { port -> String in
+      let wire = Wire.connect(port: port)
+      for _ in 0..<4 {
+        wire.send(String(repeating: "a", count: 60_000) + "end")
+        _ = wire.receive(until: "end")
+      }
+      _ = Glibc.send(wire.descriptor, "!", 1, Int32(MSG_OOB) | Int32(MSG_MORE))
+      wire.send("after")
+      wire.endSending()
+      return wire.receiveAll()
+    }
+    #expect(echo == "after")
+  }
+
   @Test func `CONNECT to what cannot be reached is answered 503, and to what nobody knows 404`() async throws {
     let mesh = TestMesh.database([TestMesh.endpoint(closedPort())])
     let (answers, _) = try await mesh.serve(TestMesh.client) { port in

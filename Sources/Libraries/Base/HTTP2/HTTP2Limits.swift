@@ -10,8 +10,11 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var streamWindow: Int32 = 256 * 1024
   /// Bytes of body a peer may send on all streams together. Bounds memory per connection.
   public var connectionWindow: Int32 = 1024 * 1024
-  /// Largest frame payload, bytes: the minimum of RFC 9113, so that no frame holds others up for long.
+  /// The usual largest frame payload, bytes: the minimum of RFC 9113, so that no frame holds others up for long.
   public static let frameBytes: Int = FrameHead.payloadBytesMax
+  /// The largest payload that a peer may send (SETTINGS_MAX_FRAME_SIZE), and that we send in a DATA frame if it allows that too.
+  /// A proxy passes each frame on with a system call.
+  public var longFrameBytes: Int = frameBytes
   /// Decoded header section: bytes (name + value + 32 each, RFC 9113 6.5.2), fields, trailer bytes. Over it 431.
   public var message = MessageLimits()
   /// Bytes of a header section that we send, uncompressed. It was bounded when it came in, and by what configuration adds.
@@ -87,6 +90,7 @@ public struct HTTP2Limits: Hashable, Sendable {
     limits.message.headBytes += 128 * 32 + 12 * 1024
     limits.continuations += 1
     limits.sharesBandwidth = true
+    limits.longFrameBytes = 128 * 1024
     return limits
   }()
 }

@@ -26,12 +26,10 @@ extension HTTP2Session {
   public func send(into output: inout [UInt8], upTo limit: Int = 256 * 1024) -> Bool {
     guard !isBusy else { return true }
     isBusy = true
-    // On a slow line, a whole frame would hold the other streams up.
-    let dataBytesMax = min(max(limit, Self.dataBytesMin), FrameHead.payloadBytesMax)
     while failure == nil {
       if !queue.isEmpty {
         sendQueue(into: &output)
-      } else if output.count >= limit || !sendData(into: &output, atMost: dataBytesMax) && !resetCutStreams() {
+      } else if output.count >= limit || !sendData(into: &output, upTo: limit) && !resetCutStreams() {
         break
       }
     }
@@ -54,9 +52,17 @@ extension HTTP2Session {
     ending.removeFirst(count)
   }
 
+  /// A frame is longer than usual only within its stream's share of this write, and shorter on a slow line, where it would hold the
+  /// other streams up.
+  private func dataBytesMax(after written: Int, of limit: Int) -> Int {
+    let usual = min(max(limit, Self.dataBytesMin), FrameHead.payloadBytesMax)
+    guard bufferedBytes > usual, !limits.limitsFlight else { return usual }
+    return max(usual, min((limit - written) / max(1, turns.count), limits.longFrameBytes, peer.frameBytes))
+  }
+
   /// Sends one DATA frame. False if no stream can send.
-  private func sendData(into output: inout [UInt8], atMost bytesMax: Int) -> Bool {
-    let room = min(bytesMax, sendWindow, limits.limitsFlight ? flight.room : .max)
+  private func sendData(into output: inout [UInt8], upTo limit: Int) -> Bool {
+    let room = min(dataBytesMax(after: output.count, of: limit), sendWindow, limits.limitsFlight ? flight.room : .max)
     guard room > 0, let id = turns.take() else { return false }
     guard let stream = streams[id] else { return true }
     stream.state.hasTurn = false

@@ -83,7 +83,7 @@ public final class HTTP2Session {
     self.role = role
     self.limits = limits
     self.allowsExtendedConnect = allowsExtendedConnect
-    reader = FrameReader(role)
+    reader = FrameReader(role, payloadBytesMax: limits.longFrameBytes)
     peer = PeerSettings(assuming: limits.streamsBeforeSettings)
     messages = MessageReader(options: options, limits: limits)
     resets = FloodBudget(burst: limits.resetBurst, perSecond: limits.resetsPerSecond)
@@ -103,6 +103,7 @@ public final class HTTP2Session {
       queue.addPreface()
       settings.append((.enablePush, 0))
     }
+    if limits.longFrameBytes > FrameHead.payloadBytesMax { settings.append((.maxFrameSize, UInt32(limits.longFrameBytes))) }
     queue.add(settings: settings)
     let increment = connectionWindowSize - ReceiveWindow.initialSize
     if increment > 0 { queue.add(windowUpdate: increment, stream: 0) }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// An array whose copies share their parts: to change one element of a copy costs one chunk and the list of chunks,
 /// so that a new snapshot of ten thousand endpoints shares all but a few of them with the one before.
 public struct ChunkedArray<Element: Sendable>: RandomAccessCollection, Sendable {
@@ -12,6 +14,11 @@ public struct ChunkedArray<Element: Sendable>: RandomAccessCollection, Sendable 
   @inlinable public var startIndex: Int { 0 }
   @inlinable public var endIndex: Int { total }
   @inlinable public subscript(_ index: Int) -> Element { chunks[index >> Self.shift][index & Self.mask] }
+
+  /// As `Array.lend`.
+  @inlinable @inline(__always) public func lend<Result>(at index: Int, to body: (Element) -> Result) -> Result {
+    chunks.lend(at: index >> Self.shift) { $0.lend(at: index & Self.mask, to: body) }
+  }
 
   /// Puts another element in the place of an existing one.
   public mutating func replace(at index: Int, with element: Element) {
@@ -48,15 +55,4 @@ extension ChunkedArray: Equatable where Element: Equatable {}
 
 extension ChunkedArray: ExpressibleByArrayLiteral {
   public init(arrayLiteral elements: Element...) { self.init(elements) }
-}
-
-extension ChunkedArray where Element: AnyObject {
-  /// An element whose reference is not counted: it is good while the array is.
-  @inlinable @inline(__always) func borrowed(_ index: Int) -> Unmanaged<Element> {
-    chunks[index >> Self.shift].withUnsafeBufferPointer { chunk in
-      precondition(chunk.indices.contains(index & Self.mask), "an index of the array")
-      // A reference and its unmanaged form are the same bits; only the latter is read without being counted.
-      return UnsafeRawPointer(chunk.baseAddress.unsafelyUnwrapped + (index & Self.mask)).load(as: Unmanaged<Element>.self)
-    }
-  }
 }

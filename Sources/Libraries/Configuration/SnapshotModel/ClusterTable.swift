@@ -13,7 +13,7 @@ public struct ClusterTable: Sendable {
 
   /// An address, so that who reads a field counts no references to the others. It is good while the table is.
   public subscript(_ index: Int) -> Cluster {
-    @inlinable @inline(__always) unsafeAddress { cells.borrowed(index)._withUnsafeGuaranteedRef { $0.made } }
+    @inlinable @inline(__always) unsafeAddress { cells.lend(at: index) { $0.made } }
   }
 
   /// The cluster if a request has needed it, or if it could not wait for one.

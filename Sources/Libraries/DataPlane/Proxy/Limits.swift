@@ -49,6 +49,8 @@ public enum ProxyLimits {
   static let writesPerTurn = 16
   /// Bytes of frames gathered for one write: fills a socket's buffer, and bounds what a connection holds.
   static let framesPerWrite = 128 * 1024
+  /// Bytes of frames read at once: one such write of another node, with the frame that may go beyond it.
+  static let framesPerRead: Int = framesPerWrite + 32 * 1024
   /// Requests, with their exchanges, that an HTTP/2 connection keeps for its next streams.
   static let spareStreams = 128
   /// Requests with a longer head get HTTP/2 connections apart from the others. nginx, Netty and Tomcat take 8 KiB, as each counts
@@ -181,17 +183,16 @@ public enum ProxyLimits {
   static let halfCloseKeepAliveSeconds: Int32 = 10
   /// Bytes of access-log lines gathered before they are handed to the sink within a turn.
   static let logBatchBytes = 64 * 1024
-  /// Half a frame of HTTP/2. After a shorter write, more seldom follows in the same turn.
-  static let longWriteBytes: Int = 8 * 1024
+  /// Half a TLS record. A shorter one ends what the peer has written at once.
+  static let longRecordBytes: Int = 8 * 1024
   /// More than one TLS record. A packet less saves more than the two calls for the cork cost.
   static let corkedRecordsBytes: Int = 16 * 1024 + 1
   /// Bytes a relay moves before other connections get their turn.
   static let relayBytesPerTurn = 1024 * 1024
   /// Bytes read at once from an opaque connection, and so what a slow receiver can make a worker hold for each direction.
-  static let relayReadBytes = 64 * 1024
-  /// Full reads in a row after which a transfer between plain sockets stays in the kernel: below, a pipe costs more than it
-  /// saves.
-  static let fullReadsBeforeSplice = 4
+  static let relayReadBytes = 128 * 1024
+  /// The recent bytes from which a relay counts as a bulk transfer. Below them, a copy costs less than the further calls of a splice.
+  static let bulkRelayBytes: Int = 48 * 1024
   /// Bytes asked of the kernel for a pipe; what a slow receiver can make it hold. Users may have 64 MiB in all.
   static let splicePipeBytes = 256 * 1024
   /// Pipes a worker keeps for reuse: two descriptors each.

@@ -37,9 +37,10 @@ extension CircuitBreakers {
   }
 
   /// Ends ejections whose time is over, and ejects hosts that failed too often, when an interval has passed; one worker does it for all.
-  func sweepIfDue(_ hosts: [SharedHost], _ policy: @autoclosure () -> OutlierPolicy?, at now: Instant) {
+  func sweepIfDue(_ hosts: @autoclosure () -> [SharedHost], _ policy: @autoclosure () -> OutlierPolicy?, at now: Instant) {
     let due = nextSweep.load(ordering: .relaxed)
     guard now.nanoseconds >= due else { return }
+    let hosts = hosts()
     let policy = policy()
     let step = UInt64(max(1, max(.milliseconds(1), policy?.interval ?? TrafficLimits.sweepInterval).nanosecondsClamped))
     let next = (now + .nanoseconds(Int64(clamping: step))).nanoseconds

@@ -86,8 +86,10 @@ public final class LoadBalancer {
   }
 
   private func refresh(at now: Instant) {
-    load.sweepIfDue(hosts, outliers, at: now)
-    let version = load.version
+    let version = lend(&load) { load in
+      load.sweepIfDue(hosts, outliers, at: now)
+      return load.version
+    }
     guard seen != version || now >= levels.validUntil else { return }
     levels = currentLevels(at: now)
     seen = version
@@ -195,7 +197,7 @@ public final class LoadBalancer {
   /// Reports a try's result for outlier detection; circuit-breaker overflow is none. Returns the cause when the endpoint is ejected.
   @discardableResult
   public func report(_ result: HostResult, _ ticket: HostTicket, now: Instant) -> EjectionCause? {
-    load.report(result, ticket.host, outliers, hosts: hosts.count, at: now)
+    lend(&load) { $0.report(result, ticket.host, outliers, hosts: hosts.count, at: now) }
   }
 
   // MARK: Looking in

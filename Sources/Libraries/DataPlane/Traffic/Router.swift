@@ -87,7 +87,7 @@ public enum Router {
       let named = context.host.map { table.virtualHost(for: $0.span, onPort: portIndex) }
       guard let index = named ?? table.virtualHost(for: bytes.extracting(request.host), onPort: portIndex) else { return nil }
       var work = RoutingWork()
-      let host = table.ports[portIndex].virtualHosts[index].compiled
+      let host = table.ports.lend(at: portIndex) { $0.virtualHosts.lend(at: index) { $0.compiled } }
       let found = alternative(host.routes, host.index, request, context, bytes, &work)
       return Found(
         virtualHost: index,

@@ -43,6 +43,7 @@ enum BorderLimits {
 
   static let http2: HTTP2Limits = {
     var limits: HTTP2Limits = .mesh
+    limits.longFrameBytes = HTTP2Limits.frameBytes
     limits.concurrentStreams = UInt32(streamsMax)
     // 400 Mbit/s at a round trip of 80 ms. The connection's window bounds the memory of a lane.
     limits.streamWindow = 4 << 20

@@ -23,8 +23,13 @@ struct FrameReader: Sendable {
   /// The bytes until the preface, the body or the padding ends.
   private var remaining: Int
   private var collected: [UInt8] = []
+  private let payloadBytesMax: Int
 
-  init(_ role: HTTP2Role) { (phase, remaining) = role == .server ? (.preface, FrameHead.preface.count) : (.head, 0) }
+  init(_ role: HTTP2Role, payloadBytesMax: Int) {
+    self.payloadBytesMax = payloadBytesMax
+    phase = role == .server ? .preface : .head
+    remaining = role == .server ? FrameHead.preface.count : 0
+  }
 
   /// Nil when the input is used up.
   @inline(__always) mutating func next(in bytes: Span<UInt8>, _ position: inout Int) throws(HTTP2Error) -> Piece? {
@@ -73,7 +78,7 @@ struct FrameReader: Sendable {
       guard head.kind == .settings, !head.has(.acknowledgement) else { throw .violation(.protocolError) }
       expectsSettings = false
     }
-    guard head.length <= FrameHead.payloadBytesMax else { throw .violation(.frameSizeError) }
+    guard head.length <= payloadBytesMax else { throw .violation(.frameSizeError) }
     if head.kind != .data {
       phase = .payload
     } else if head.has(.padded) {

@@ -13,6 +13,7 @@ struct PeerSettings: Sendable {
   private(set) var concurrentStreams: UInt32
   private(set) var streamWindow: Int = ReceiveWindow.initialSize
   private(set) var allowsExtendedConnect: Bool = false
+  private(set) var frameBytes: Int = FrameHead.payloadBytesMax
   private var hasArrived: Bool = false
 
   init(assuming concurrentStreams: UInt32) { self.concurrentStreams = concurrentStreams }
@@ -33,7 +34,9 @@ struct PeerSettings: Sendable {
       case .initialWindowSize:
         guard value <= Int32.max else { throw .violation(.flowControlError) }
         streamWindow = Int(value)
-      case .maxFrameSize: isValid = (FrameHead.payloadBytesMax..<(1 << 24)).contains(Int(value))
+      case .maxFrameSize:
+        isValid = (FrameHead.payloadBytesMax..<(1 << 24)).contains(Int(value))
+        frameBytes = Int(value)
       case .enableConnectProtocol:
         isValid = value == 1 || value == 0 && !allowsExtendedConnect
         allowsExtendedConnect = value == 1

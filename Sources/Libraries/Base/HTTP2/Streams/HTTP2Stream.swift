@@ -111,7 +111,7 @@ public final class HTTP2Stream {
   func advance(by count: Int, keepingUpTo limit: Int) {
     state.sendStart += count
     if pending == 0 {
-      sendBuffer.removeAll(keepingCapacity: true)
+      sendBuffer.removeAll(keepingCapacity: sendBuffer.capacity < 3 * limit)
       state.sendStart = 0
     } else if state.sendStart >= limit, state.sendStart >= pending {
       // Any earlier, a long body would be moved again for each part of it that is sent.

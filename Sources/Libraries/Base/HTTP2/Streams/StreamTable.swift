@@ -36,10 +36,9 @@ struct StreamTable {
   /// False if the stream was closed already.
   mutating func close(_ stream: HTTP2Stream) -> Bool {
     guard let slot = stream.state.slot else { return false }
-    streams[slot] = nil
     stream.state.slot = nil
     count -= 1
-    if spare.count < Self.spareMax { spare.append(stream) }
+    if let closed = streams[slot].take(), spare.count < Self.spareMax { spare.append(closed) }
     return true
   }
 

@@ -29,8 +29,8 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   private var nextJob = 0
   private var slots = SlotTable()
   private var timers = TimerWheel()
-  private var turnEnds = ContiguousArray<any TurnHandler>()
-  private var turnEndsRunning = ContiguousArray<any TurnHandler>()
+  private var turnEnds: [any TurnHandler] = []
+  private var turnEndsRunning: [any TurnHandler] = []
   private let events: UnsafeMutablePointer<cl_epoll_event>
 
   private enum Job {
@@ -278,7 +278,9 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   private func runTurnEnds() {
     guard !turnEnds.isEmpty else { return }
     swap(&turnEnds, &turnEndsRunning)
-    for index in turnEndsRunning.indices { turnEndsRunning[index].turnEnded() }
+    lend(&turnEndsRunning) { handlers in
+      for index in handlers.indices { handlers.lend(at: index) { $0.turnEnded() } }
+    }
     // There are few, and `removeAll` costs as much as five.
     while turnEndsRunning.popLast() != nil {}
   }

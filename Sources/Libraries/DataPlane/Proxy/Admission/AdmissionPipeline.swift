@@ -90,7 +90,7 @@ final class AdmissionPipeline {
       pipeline = AdmissionPipeline(at: point)
       subject.pipeline = pipeline
     }
-    pipeline.policies = policies
+    if pipeline.policies !== policies { pipeline.policies = policies }
     pipeline.filters = filters
     pipeline.cursor = Cursor(steps: steps)
     return pipeline.advance(subject)

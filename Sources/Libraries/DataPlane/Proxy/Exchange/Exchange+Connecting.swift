@@ -7,19 +7,23 @@ import Traffic
 // How an attempt gets its connection: one that is there, or a new one.
 extension Exchange {
   func connect(to endpoint: Endpoint, in cluster: ClusterIndex) {
-    var reach = EndpointReach(
-      endpoint, of: snapshot.clusters[cluster].host, snapshot.clusters[cluster].tls, snapshot.clusters[cluster].protocol,
-      snapshot.clusters[cluster].connectionPool.http2, source: peers.sourceLocal, state)
-    if snapshot.clusters[cluster].connectionPool.http2 == .likeClient, caller.isHTTP2 { reach.speaksHTTP2 = true }
+    let declared = snapshot.clusters[cluster].protocol
+    let http2 = snapshot.clusters[cluster].connectionPool.http2
+    var reach = lend(&state) {
+      EndpointReach(
+        endpoint, of: $0.snapshot.clusters[cluster].host, $0.snapshot.clusters[cluster].tls, declared, http2,
+        source: peers.sourceLocal, $0)
+    }
+    if http2 == .likeClient, caller.isHTTP2 { reach.speaksHTTP2 = true }
     // gRPC is HTTP/2, where the port says nothing.
-    if isGRPC, snapshot.clusters[cluster].protocol == .auto { reach.speaksHTTP2 = true }
+    if isGRPC, declared == .auto { reach.speaksHTTP2 = true }
     if reach.key.source == state.outsideSource { state.fence.separate(&reach.key, of: snapshot.clusters[cluster].service) }
     if let key = inboundAdmission?.poolKey(of: reach.key.endpoint) { reach.key.endpoint = key }
     // With a pool for each client, each would get its first connection past the application's `maxConnections`.
     let keepsAddress = caller.ownAddress != nil && inboundAdmission?.limits?.pool.maxConnections == nil
     if keepsAddress, let own = caller.ownAddress, endpoint.isLocal || !caller.port.isInContainer { reach.key.keep(for: own) }
     attempt.preface = []
-    if let version = snapshot.clusters[cluster].proxyProtocol, reach.key.security != .mesh {
+    if reach.key.security != .mesh, let version = snapshot.clusters[cluster].proxyProtocol {
       attempt.preface = caller.proxyHeader(version)
       keepForClient(&reach.key)
     }
@@ -57,7 +61,7 @@ extension Exchange {
     if !attempt.preface.isEmpty { keepForClient(&key) }
     // With a pool for each client, each would get its first connection past the application's `maxConnections`.
     let isLimited = target.cluster != nil && inboundAdmission?.limits?.pool.maxConnections != nil
-    let client = isLimited ? nil : state.clientAddresses.client(of: caller, at: target)
+    let client = isLimited ? nil : lend(&state) { $0.clientAddresses.client(of: caller, at: target) }
     if let client { key.keep(for: client) }
     let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
     guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }

@@ -32,9 +32,9 @@ extension Exchange {
     let body = render(answer, into: &response)
     if let own = managed?.gatewayResponse, !answer.closes, own.redirects(response, isLocal: true) { return }
     if let filters, filters.takesReply { return filters.reply(response, body: body, closing: close) }
-    send(&response, closing: close, to: client)
+    send(&response, closing: close)
     info.responseBodyBytes = UInt64(body.count)
-    if !body.isEmpty { body.withUnsafeBufferPointer { send(body: $0, to: client) } }
+    if !body.isEmpty { body.withUnsafeBufferPointer { send(body: $0) } }
     sendEnd(trailers: nil, to: client)
     finish()
     client.exchangeEnded(keepAlive: !close)

@@ -103,12 +103,9 @@ extension Exchange {
   /// The peer's workload: its own word for which one it is, believed only as far as its certificate allows.
   private func meshSource(of peer: MeshPeer) -> WorkloadIndex? {
     if caller.isInner { return caller.sourceKey.flatMap { snapshot.workloads.index(ofKey: $0) } }
-    guard let value = head.headers.value(.meshSource) else { return nil }
-    let bytes = head.headers.bytes
-    let key = bytes.span.extracting(value)
-    if let known = caller.cache.lastSource, known.generation == state.generation, Bytes.equal(key, known.key) {
-      return known.index
-    }
+    guard let value = lend(&head.headers, to: { $0.value(.meshSource) }) else { return nil }
+    let generation = state.generation
+    if let known = lend(&head.headers, to: { caller.cache.source(named: value, in: $0.bytes, of: generation) }) { return known }
     guard let index = snapshot.workloads.index(ofKey: head.headers.copy(value)),
       snapshot.workloads[index].principal == peer.identity.description || isRenamed(snapshot.workloads[index], peer)
     else {
@@ -157,13 +154,15 @@ extension Exchange {
     } else if peers.inbound == nil || caller.peer == nil {
       head.headers.remove(.forwardedClientCert)
     }
-    if !head.headers.contains(.forwardedProto) { head.headers.add(Names.forwardedHTTP) }
+    if !hasField(.forwardedProto) { head.headers.add(Names.forwardedHTTP) }
     return true
   }
 
+  @inline(__always) private func hasField(_ name: KnownHeader) -> Bool { lend(&head.headers) { $0.contains(name) } }
+
   /// Nil where the request has an id already, or is to have none.
   private func addRequestID() -> RequestID? {
-    guard !head.headers.contains(.requestID), !manager.defaults.headers.leavesOutRequestID else { return nil }
+    guard !hasField(.requestID), !manager.defaults.headers.leavesOutRequestID else { return nil }
     let id = RequestID(using: &worker.random)
     head.headers.generate(Names.requestID, atMost: RequestID.byteCount) { id.write(to: &$0) }
     return id
@@ -321,7 +320,7 @@ extension Exchange {
     if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
     attempt.ticket = ticket
     if routing.facts.hasSession { session.keep(token, at: ticket.key) }
-    let endpoint = worker.clusterManager.endpoint(of: ticket, in: cluster, of: snapshot)
+    let endpoint = lend(&state) { worker.clusterManager.endpoint(of: ticket, in: cluster, of: $0.snapshot) }
     return endpoint?.isForOtherPorts == true ? atCalledPort(endpoint) : endpoint
   }
 
@@ -346,7 +345,7 @@ extension Exchange {
       attempt.isRetryCounted = true
       clusterState.load.beginRetry()
     }
-    if let ticket = attempt.ticket { clusterState.balancer.started(ticket) }
+    lend(ifSet: &attempt.ticket) { clusterState.balancer.started($0) }
     return true
   }
 }

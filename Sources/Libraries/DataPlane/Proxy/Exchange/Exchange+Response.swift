@@ -58,7 +58,7 @@ extension Exchange: UpstreamObserver {
 
   /// Writes the upstream's head to the client, with what the mesh adds.
   private func passOn(_ response: inout ResponseHead) {
-    guard let client, attempt.upstream != nil else { return }
+    guard client != nil, attempt.upstream != nil else { return }
     phase = .responding
     cancelTimers(keepingTotal: true)
     judge(response)
@@ -76,7 +76,7 @@ extension Exchange: UpstreamObserver {
     info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
     if let managed, managed.gatewayResponse?.redirects(response, isLocal: false) == true { return }
     if let filters { return filters.respond(response) }
-    send(&response, closing: info.closesAfter, to: client)
+    send(&response, closing: info.closesAfter)
   }
 
   /// Tells the balancer how the endpoint did. A gRPC answer says so in its trailers.
@@ -123,13 +123,13 @@ extension Exchange: UpstreamObserver {
   }
 
   func passOn(body bytes: UnsafeBufferPointer<UInt8>) {
-    guard phase == .responding || phase == .tunnel, let client else { return }
+    guard phase == .responding || phase == .tunnel, client != nil else { return }
     info.responseBodyBytes += UInt64(bytes.count)
     grpc?.responseMessages.pass(bytes)
-    send(body: bytes, to: client)
-    client.touch()
+    send(body: bytes)
+    lend(&client) { $0?.touch() }
     info.responseMoved = now
-    if client.pendingOutput >= ProxyLimits.outputHighWater {
+    if lend(&client, to: { $0?.pendingOutput }) ?? 0 >= ProxyLimits.outputHighWater {
       info.responseMoved = .distantFuture
       info.hasWaitedOnPurpose = true
       attempt.upstream?.pause()
@@ -369,10 +369,14 @@ extension Exchange: UpstreamObserver {
 
   /// Tells the balancer how the endpoint did.
   func settleAttempt(status: Int) {
-    guard let clusterState = routing.clusterState, let ticket = attempt.ticket, attempt.isCounted else { return }
-    clusterState.balancer.report(
-      status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)), ticket, now: now)
+    guard attempt.isCounted, attempt.ticket != nil, routing.clusterState != nil else { return }
+    let result: HostResult = status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status))
+    lendTicket { $0.balancer.report(result, $1, now: now) }
     if phase != .responding { countForRelease(status: status) }
+  }
+
+  @inline(__always) private func lendTicket(to body: (ClusterState, HostTicket) -> Void) {
+    lend(ifSet: &routing.clusterState) { cluster in lend(ifSet: &attempt.ticket) { body(cluster, $0) } }
   }
 
   func uncount(wakingOthers: Bool = true) {
@@ -380,14 +384,15 @@ extension Exchange: UpstreamObserver {
       inboundAdmission?.releaseShare()
       if wakingOthers { worker.connectionQueues.wakeNext(of: limits.load) }
     }
-    guard attempt.isCounted, let clusterState = routing.clusterState else { return }
+    guard attempt.isCounted, routing.clusterState != nil else { return }
     if attempt.uncountedStatus != 0 { countResponseForRelease() }
     attempt.isCounted = false
-    clusterState.load.endRequest()
-    if attempt.isRetryCounted { clusterState.load.endRetry() }
-    attempt.isRetryCounted = false
-    if let ticket = attempt.ticket { clusterState.balancer.finished(ticket) }
-    if wakingOthers { worker.connectionQueues.wakeNext(of: clusterState.load) }
+    lendTicket { $0.balancer.finished($1) }
+    lend(ifSet: &routing.clusterState) { cluster in
+      cluster.load.endRequest()
+      if exchange(&attempt.isRetryCounted, with: false) { cluster.load.endRetry() }
+      if wakingOthers { worker.connectionQueues.wakeNext(of: cluster.load) }
+    }
   }
 
   func stopWaiting() {

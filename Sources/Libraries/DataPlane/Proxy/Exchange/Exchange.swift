@@ -75,7 +75,7 @@ final class Exchange {
   func reset(at began: Instant) {
     serial &+= 1
     if state !== worker.state { use(worker.state) }
-    pipeline?.reset()
+    lend(&pipeline) { $0?.reset() }
     peers = Peers()
     routing = Routing()
     attempt = Attempt()

@@ -267,7 +267,7 @@ final class ExchangeFilters: FilterChainOwner {
   }
 
   private func releaseResponseHead() -> Bool {
-    guard var head = response.take(), let client = exchange.client else { return false }
+    guard var head = response.take(), exchange.client != nil else { return false }
     let status = head.status
     guard chain.response.headers?.apply(to: &head) == true else { return false }
     if head.status != status { exchange.info.status = UInt16(head.status) }
@@ -281,7 +281,7 @@ final class ExchangeFilters: FilterChainOwner {
     responseFraming = isForHEAD ? BodyFraming.none : head.framing
     exchange.info.notes?.response = head.headers
     if closesConnection { exchange.info.closesAfter = true }
-    exchange.send(&head, closing: exchange.info.closesAfter, to: client)
+    exchange.send(&head, closing: exchange.info.closesAfter)
     return true
   }
 }

@@ -6,6 +6,7 @@ import Primitives
 // The connection as its exchange uses it.
 extension HTTP1Downstream: Downstream {
   func nextBodyEvent() throws(MessageError) -> BodyEvent {
+    if decoder.isComplete { return .end }
     while true {
       if let input {
         let bytes = input.bytes
@@ -18,8 +19,6 @@ extension HTTP1Downstream: Downstream {
         }
         input.consume(position)
         if event == .end { return .end }
-      } else if decoder.isComplete {
-        return .end
       }
       guard fill() else {
         guard phase == .tunnel, peerClosed, !canRead else { return .needMore }

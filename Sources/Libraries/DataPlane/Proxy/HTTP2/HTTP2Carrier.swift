@@ -76,11 +76,11 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
 
   private func read() {
     guard canRead, !isClosed else { return }
-    let buffer = worker.bulkBuffers.take()
+    let buffer = worker.frameBuffers.take()
     var reads = 0
     while canRead, !isClosed, session.failure == nil {
       // Others have to get their turn, too.
-      guard reads < ProxyLimits.readsPerTurn else {
+      guard reads < ProxyLimits.readsPerTurn || !buffer.isEmpty else {
         flush()
         break
       }
@@ -88,7 +88,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
       readOnce(into: buffer)
     }
     deliver(buffer)
-    worker.bulkBuffers.give(buffer)
+    worker.frameBuffers.give(buffer)
   }
 
   private func readOnce(into buffer: ReadBuffer) {
@@ -96,7 +96,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     case .bytes(let count):
       if !peerClosed, buffer.hasDrained(stream) { canRead = false }
       // Long TLS records are gathered. Each would otherwise cut a frame in two, and both parts would take a write.
-      if count < ProxyLimits.longWriteBytes || buffer.count >= buffer.capacity / 2 { deliver(buffer) }
+      if count < ProxyLimits.longRecordBytes || buffer.count > ProxyLimits.framesPerWrite { deliver(buffer) }
     case .wouldBlock: canRead = false
     case .endOfStream: lost(.closed, after: buffer)
     case .failed: lost(stream.certificateRefusal.map { .refused($0) } ?? .reset, after: buffer)

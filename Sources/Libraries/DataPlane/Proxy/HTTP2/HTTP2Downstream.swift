@@ -90,7 +90,7 @@ final class HTTP2Downstream: Downstream {
 
   private func release() {
     stream = nil
-    waiting.removeAll(keepingCapacity: waiting.capacity <= ProxyLimits.outputKeptBytes)
+    if !waiting.isEmpty { waiting = [] }
     waitingStart = 0
   }
 
@@ -132,17 +132,18 @@ final class HTTP2Downstream: Downstream {
   }
 
   func respond(_ head: borrowing ResponseHead, closing: Bool) -> Int {
-    guard let stream else { return 0 }
-    session.respond(stream, head, ends: head.status != 101 && (head.framing == .none || head.framing == .length(0)))
+    guard stream != nil else { return 0 }
+    let ends = head.status != 101 && (head.framing == .none || head.framing == .length(0))
+    lend(ifSet: &stream) { session.respond($0, head, ends: ends) }
     return head.headers.decodedBytes
   }
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
-    if let stream, !session.write(stream, body) { isFull = true }
+    if lend(ifSet: &stream, to: { session.write($0, body) }) == false { isFull = true }
   }
 
   func end(trailers: HeaderBlock?) {
-    if let stream { session.end(stream, trailers: trailers) }
+    lend(ifSet: &stream) { session.end($0, trailers: trailers) }
   }
 
   var pendingOutput: Int { isFull && stream != nil ? ProxyLimits.outputHighWater : stream?.pending ?? 0 }

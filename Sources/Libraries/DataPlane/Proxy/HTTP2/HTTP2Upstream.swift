@@ -70,7 +70,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   // MARK: The request
 
   func begin(_ head: inout RequestHead, for observer: any UpstreamObserver) {
-    self.observer = observer
+    if self.observer !== observer { self.observer = observer }
     if head.wantsUpgrade, !session.peerAllowsExtendedConnect {
       guard connection.waitForSettings(self) else { return fail(soon: .noExtendedConnect) }
       waitingHead = Exchange.KeptHead(head)
@@ -103,7 +103,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   }
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
-    if let stream, !session.write(stream, body) { isFull = true }
+    if lend(ifSet: &stream, to: { session.write($0, body) }) == false { isFull = true }
     moved(body.count)
     if isEstablishedTunnel { connection.tunnelWrote() }
   }
@@ -117,7 +117,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       return fail(soon: UpstreamFailure(.malformed(MessageError(.trailersTooLarge, status: 502))))
     }
     requestIsWhole = true
-    if let stream { session.end(stream, trailers: trailers) }
+    lend(ifSet: &stream) { session.end($0, trailers: trailers) }
     if tunnelAnswerHasEnded { release() }
   }
 
@@ -288,7 +288,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     stream = nil
     waitingHead = nil
     failure = nil
-    held.removeAll(keepingCapacity: held.capacity <= ProxyLimits.outputKeptBytes)
+    if !held.isEmpty { held = [] }
     hasEnded = false
     connection.streamReleased(self)
     isEstablishedTunnel = false

@@ -206,7 +206,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func flushTouched() {
     guard !touched.isEmpty else { return }
     var observers = exchange(&touched, with: [])
-    for observer in observers { observer.flushClient() }
+    for index in observers.indices { observers.lend(at: index) { $0.flushClient() } }
     observers.removeAll(keepingCapacity: true)
     if touched.isEmpty { touched = observers }
   }

@@ -1,5 +1,6 @@
 import HTTPCodec
 import Networking
+import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
@@ -35,5 +36,11 @@ final class DownstreamCache {
   init(_ caller: DownstreamConnectionInfo) {
     address = caller.address
     localAddress = caller.localAddress
+  }
+
+  /// Nil unless the last request has named the same source.
+  func source(named key: Range<Int>, in bytes: [UInt8], of generation: UInt64) -> WorkloadIndex? {
+    let isSame = lend(ifSet: &lastSource) { $0.generation == generation && Bytes.equal(bytes.span.extracting(key), $0.key) }
+    return isSame == true ? lastSource?.index : nil
   }
 }

@@ -220,7 +220,7 @@ final class TunnelEnd: TCPEnd {
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult {
     guard let client else { return .failed(EPIPE) }
     guard askForRoom() else { return .wouldBlock }
-    let part = UnsafeRawBufferPointer(rebasing: bytes.prefix(ProxyLimits.outputHighWater))
+    let part = UnsafeRawBufferPointer(rebasing: bytes.prefix(ProxyLimits.relayReadBytes))
     part.withMemoryRebound(to: UInt8.self) { client.write($0) }
     return .bytes(part.count)
   }

@@ -67,7 +67,7 @@ protocol TCPConnectObserver: AnyObject {
 }
 
 /// A socket as one end.
-final class SocketEnd: TCPEnd, EventHandler, TurnHandler {
+final class SocketEnd: TCPEnd, EventHandler {
   private enum Phase { case connecting, handshake, open, closed }
 
   var observer: (any TCPEndObserver)?
@@ -80,9 +80,6 @@ final class SocketEnd: TCPEnd, EventHandler, TurnHandler {
   private var canRead: Bool = true
   /// A short read does not prove that: the end of the stream, or the bytes after an urgent mark, bring no further event.
   private var readsUntilBlocked: Bool = false
-  /// The turn of the last write that may be a part of a bulk transfer.
-  private var longWriteAt: Instant = .zero
-  private var isCorked: Bool = false
   /// The client waits for the answer to a CONNECT.
   var answersConnect = false
   var greeting: [UInt8] = []
@@ -185,7 +182,6 @@ final class SocketEnd: TCPEnd, EventHandler, TurnHandler {
 
   /// Gives the connection to another owner, who has to know of the bytes that were read from here.
   func handOver() -> ByteStream {
-    uncork()
     if let registration { loop.deregister(registration) }
     registration = nil
     phase = .closed
@@ -214,20 +210,7 @@ final class SocketEnd: TCPEnd, EventHandler, TurnHandler {
     _ = (greeting + Array(answer.utf8)).withUnsafeBytes { stream.write($0) }
   }
 
-  func write(_ bytes: UnsafeRawBufferPointer) -> IOResult {
-    // A tunnel delivers a bulk transfer frame by frame. The frames of one turn share their packets.
-    if longWriteAt == loop.now, !isCorked, phase == .open {
-      isCorked = true
-      stream.cork(true)
-      loop.atEndOfTurn(self)
-    }
-    if bytes.count >= ProxyLimits.longWriteBytes { longWriteAt = loop.now }
-    return stream.write(bytes)
-  }
-
-  func turnEnded() { uncork() }
-
-  private func uncork() { if exchange(&isCorked, with: false) { stream.cork(false) } }
+  func write(_ bytes: UnsafeRawBufferPointer) -> IOResult { stream.write(bytes) }
 
   func flush() {}
 
@@ -240,7 +223,6 @@ final class SocketEnd: TCPEnd, EventHandler, TurnHandler {
   func close(abortively: Bool) {
     observer = nil
     guard phase != .closed else { return }
-    uncork()
     phase = .closed
     connecting = nil
     if let registration { loop.deregister(registration) }

@@ -30,8 +30,8 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     var held: [UInt8] = []
     var heldAt = 0
     var pipe: SplicePipe?
-    /// Reads in a row that filled what was offered: a bulk transfer.
-    var fullReads = 0
+    /// The bytes of the last read, and half as many for each read before it.
+    private var recentBytes: Int = 0
     var sourceEnded = false
     var isDone = false
     /// The kernel has refused to splice these two.
@@ -40,6 +40,13 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     init(from source: any TCPEnd, to sink: any TCPEnd) {
       self.source = source
       self.sink = sink
+    }
+
+    var isBulk: Bool { recentBytes >= ProxyLimits.bulkRelayBytes }
+
+    func count(read bytes: Int) {
+      moved &+= UInt64(bytes)
+      recentBytes = recentBytes / 2 + bytes
     }
   }
 
@@ -170,7 +177,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   /// Reads into the worker's scratch memory and writes from there; only what is not taken at once is kept.
   private func copy(_ flow: Flow, _ budget: inout Int) -> Progress {
     // In a bulk transfer, the next bytes wait in the kernel rather than in a copy.
-    if flow.fullReads > 0, !flow.sink.askForRoom() { return .waits }
+    if flow.isBulk, !flow.sink.askForRoom() { return .waits }
     let scratch = worker.relayScratch
     var count = 0
     // TLS hands out a record at a time: several of them leave together.
@@ -189,12 +196,11 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
         return pass(flow, UnsafeRawBufferPointer(rebasing: scratch[..<count]), &budget)
       }
     } while count < scratch.count && flow.source.hasMore
-    flow.fullReads = count == scratch.count ? flow.fullReads + 1 : 0
     return pass(flow, UnsafeRawBufferPointer(rebasing: scratch[..<count]), &budget)
   }
 
   private func pass(_ flow: Flow, _ bytes: UnsafeRawBufferPointer, _ budget: inout Int) -> Progress {
-    flow.moved &+= UInt64(bytes.count)
+    flow.count(read: bytes.count)
     budget -= bytes.count
     var rest = bytes
     while !rest.isEmpty {
@@ -215,8 +221,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   /// A bulk transfer between two plain sockets need not come up here.
   private func maySplice(_ flow: Flow) -> Bool {
     if flow.pipe != nil { return true }
-    return !flow.mustCopy && flow.fullReads >= ProxyLimits.fullReadsBeforeSplice
-      && flow.source.plainDescriptor != nil && flow.sink.plainDescriptor != nil
+    return !flow.mustCopy && flow.isBulk && flow.source.plainDescriptor != nil && flow.sink.plainDescriptor != nil
   }
 
   private func splice(_ flow: Flow, _ budget: inout Int) -> Progress {
@@ -243,16 +248,15 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   private func fill(_ pipe: SplicePipe, _ flow: Flow, from source: Int32, _ budget: inout Int) -> Progress? {
     let result = pipe.fill(from: source)
     if case .bytes(let count) = result {
-      flow.moved &+= UInt64(count)
+      flow.count(read: count)
       budget -= count
       return nil
     }
     flow.pipe = nil
-    flow.fullReads = 0
     worker.pipes.give(pipe)
     switch result {
-    case .bytes, .wouldBlock: return .waits
-    case .endOfStream: flow.sourceEnded = true
+    // A splice also stops at the mark of urgent data, which only a read gets past.
+    case .bytes, .wouldBlock, .endOfStream: return copy(flow, &budget)
     case .failed(EINVAL), .failed(ENOSYS): flow.mustCopy = true
     case .failed(let code): return .sourceFailed(code)
     }

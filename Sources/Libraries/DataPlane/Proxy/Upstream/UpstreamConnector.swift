@@ -71,8 +71,8 @@ struct UpstreamConnector {
   /// A place on a connection to the endpoint. Nil where a connection has to be opened.
   func http2Upstream(_ key: UpstreamKey, for observer: any UpstreamObserver) -> HTTP2Upstream? {
     let now = worker.loop.now
-    guard let best = worker.http2Upstreams.connection(for: key, at: now) else { return nil }
-    return worker.http2Upstreams.needsRelief(best, at: now) ? nil : best.reserve(for: observer)
+    guard let best = lend(&worker.http2Upstreams, to: { $0.connection(for: key, at: now) }) else { return nil }
+    return lend(&worker.http2Upstreams) { $0.needsRelief(best, at: now) } ? nil : best.reserve(for: observer)
   }
 
   /// Opens a connection, and returns a place. Unless that `isReady`, its observer is told when it is. Nil when the cluster has

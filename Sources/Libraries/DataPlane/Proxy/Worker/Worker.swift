@@ -38,8 +38,9 @@ final class Worker: TurnHandler {
   private(set) var isDraining = false
 
   var readBuffers = ReadBufferPool(bytes: ProxyLimits.readBufferBytes, kept: ProxyLimits.pooledReadBuffers)
-  /// For responses and HTTP/2 frames, which are passed on as soon as they are read.
+  /// For responses, which are passed on as soon as they are read.
   var bulkBuffers = ReadBufferPool(bytes: ProxyLimits.bulkBufferBytes, kept: ProxyLimits.pooledBulkBuffers)
+  var frameBuffers: ReadBufferPool = .init(bytes: ProxyLimits.framesPerRead, kept: 1)
   let idleSweep: IdleSweep
   /// Where opaque bytes pass through, between one read and the writes that follow it.
   let relayScratch = UnsafeMutableRawBufferPointer.allocate(byteCount: ProxyLimits.relayReadBytes, alignment: 16)

@@ -1,0 +1,26 @@
+/// Passes a property of a class to `body` without counting its references.
+///
+/// The compiler retains such a property around every call, which might replace it, but not an `inout` argument. So `body` must not
+/// reach the property in another way, and that rules out callbacks. Unoptimised builds check this.
+@inlinable @inline(__always) public func lend<Value, Result>(_ value: inout Value, to body: (Value) -> Result) -> Result {
+  body(value)
+}
+
+/// The same for an optional property, where `if let` would count.
+@discardableResult
+@inlinable @inline(__always) public func lend<Value, Result>(ifSet value: inout Value?, to body: (Value) -> Result) -> Result? {
+  guard value != nil else { return nil }
+  // swift-format-ignore: NeverForceUnwrap
+  return lend(&value!, to: body)
+}
+
+extension Array {
+  /// Passes an element to `body` without counting its references. The array keeps it alive, and cannot change during the call.
+  @inlinable @inline(__always) public func lend<Result>(at index: Int, to body: (Element) -> Result) -> Result {
+    precondition(indices.contains(index), "an index of the array")
+    return unsafe withUnsafeBufferPointer { elements in
+      // Nothing is written, so threads may share the array.
+      unsafe Primitives.lend(&UnsafeMutablePointer(mutating: elements.baseAddress.unsafelyUnwrapped)[index], to: body)
+    }
+  }
+}
