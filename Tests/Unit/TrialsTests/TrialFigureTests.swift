@@ -37,16 +37,16 @@ import Testing
     mutating func trial(pairs count: Int, hasOutage: Bool = false, harm: Double? = nil) -> Int? {
       let pairs = (0..<count).map { TrialPair(.received, from: .unknown, to: .init(namespace: "a", name: "s\($0)")) }
       let usual = pairs.map { _ in [0.0005, 0.005, 0.03][generator.index(below: 3)] }
-      var evidence = TrialEvidence(scope: TrialScope([]), past: [])
+      var comparison = TrialComparison(scope: TrialScope([]), past: [], uncovered: [])
       for number in 0..<12 {
-        var (own, others) = (TrialEvidence.Tallies(), TrialEvidence.Tallies())
+        var (own, others) = ([TrialAnswer.Count](), [TrialAnswer.Count]())
         for (pair, usual) in zip(pairs, usual) {
           let failing = generator.chance(1 / 60) || hasOutage && (3..<9).contains(number) ? 0.3 : usual
-          own[pair] = step(share: 0.1, failing: harm ?? failing)
-          others[pair] = step(share: 0.9, failing: failing)
+          own.append(.init(pair: pair, tally: step(share: 0.1, failing: harm ?? failing)))
+          others.append(.init(pair: pair, tally: step(share: 0.9, failing: failing)))
         }
-        evidence.observe(trialNodes: own, others: others)
-        if evidence.worst(on: "")?.doubt ?? 0 >= Judge.takeBackDoubt { return 10 * (number + 1) }
+        comparison.observe(trialNodes: own, others: others)
+        if comparison.failures(on: "", doubted: Judge.takeBackDoubt) != nil { return 10 * (number + 1) }
       }
       return nil
     }

@@ -81,4 +81,22 @@ import Testing
     let error = StandingError(text: "rates fails", since: since, upstream: ["default/\(service)"])
     #expect((bench.judge?.objection(among: [error], since: 55_000) != nil) == stops)
   }
+
+  @Test(arguments: [(0, .wait), (19, .wait), (20, .drop)] as [(Int, TrialRuling.Decision)], [false, true])
+  func `an error holds a promotion while the trial nodes can wait`(after: (Int, TrialRuling.Decision), isSuccessor: Bool) throws
+  {
+    var bench = try TrialBench()
+    let trial = try bench.begin()
+    _ = try bench.run { $0.count(50, on: [0]) }
+    bench.now = bench.now + .seconds(after.0)
+    if isSuccessor {
+      bench.judge = TrialJudge(trial, at: bench.now)
+      _ = try bench.rule()
+    }
+    #expect(try bench.rule().decision == .promote)
+    let error = StandingError(text: "rates fails", since: 60_000, upstream: ["default/web"])
+    let ruling = try #require(bench.judge?.objection(among: [error], since: 55_000))
+    #expect(ruling.decision == after.1 && ruling.reason.hasSuffix(error.text))
+    #expect(bench.judge?.objection(among: [], since: 55_000) == nil)
+  }
 }

@@ -10,7 +10,7 @@ struct TrialChain: Sendable {
   private let scope: TrialScope
   private let past: [TrialPair: AnswerCounts]
   /// The calls without success just before the trial.
-  private let latest: TrialEvidence.Tallies
+  private let latest: PairCalls.ByPair
   private var calls: [TrialPair: TriedCalls] = [:]
   /// The pairs of the scope that have had requests.
   private var changed: Set<TrialPair> = []
@@ -18,8 +18,8 @@ struct TrialChain: Sendable {
   /// - Parameter past: of all nodes that take part.
   init(scope: TrialScope, past: [TrialAnswer.Count]) {
     self.scope = scope
-    self.past = past.answers()
-    latest = TrialEvidence.sum(past) { count in
+    self.past = past.byPair.compactMapValues(\.answers)
+    latest = past.byPair { count in
       guard let latest = count.latest, let successes = count.latestSuccesses else { return count.latest ?? Tally() }
       return Tally(requests: latest.requests, failures: max(latest.failures, latest.requests - min(latest.requests, successes)))
     }
@@ -29,7 +29,7 @@ struct TrialChain: Sendable {
   var changedServices: Set<String> { Set(changed.map(\.called.id)) }
 
   mutating func observe(_ step: [TrialAnswer.Count]) {
-    for (pair, answers) in step.answers() {
+    for (pair, answers) in step.byPair.compactMapValues(\.answers) {
       if scope.contains(pair) {
         if changed.count < TrialLimits.judgedPairsMax { changed.insert(pair) }
       } else if let before = past[pair] {
@@ -49,7 +49,8 @@ struct TrialChain: Sendable {
     let judged = Set(changed.map { [$0.caller, $0.called] })
     for (pair, tried) in worse.sorted(by: { $0.key < $1.key }) where !judged.contains([pair.caller, pair.called]) {
       guard behind.contains(pair.caller) || before.contains(pair.called), let usual = past[pair],
-        kind.isLikely(tried.answers, beside: usual), kind.isLarge(tried.answers, beside: AnswerCounts(latest[pair] ?? Tally()))
+        kind.isLikely(tried.answers, beside: usual),
+        kind.isLarge(tried.answers, beside: AnswerCounts(latest[pair]?.tally ?? Tally()))
       else { continue }
       return "\(pair.text): \(kind.sentence(tried.answers, "during the trial", beside: usual, "before it"))"
     }

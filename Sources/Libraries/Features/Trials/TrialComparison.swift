@@ -1,61 +1,152 @@
 import Inspection
 import Telemetry
 
-/// Compares the responses on the trial nodes that are no failures with those of the other nodes, or of their own past. It also
-/// knows which pairs have not been tried.
+/// Compares each pair's calls on the trial nodes with those of the other nodes, or with their own past. As in a release, a `Judge`
+/// weighs the failures, and `Regression` all else.
 struct TrialComparison: Sendable {
-  private typealias Answers = [TrialPair: AnswerCounts]
+  /// One pair on the trial nodes.
+  private struct Case: Sendable {
+    var judge: Judge = .init()
+    /// The steps in which the other nodes were the judge's baseline.
+    var others: Tally = .init()
+    /// The part of a failure that the past has not yet been given.
+    var owed: Double = 0
+    /// These two stay empty outside the scope.
+    var calls: TriedCalls = .init()
+    var cuts: Tally = .init()
+
+    /// The past as one step of a baseline nine times as large. A pair without a past has to keep the limit alone.
+    mutating func step(of past: Tally, beside tally: Tally) -> Tally {
+      let requests = 9 * min(max(tally.requests, tally.failures), 1 << 40)
+      owed += Double(requests) * past.share
+      let failures = owed.rounded(.down)
+      owed -= failures
+      return Tally(requests: requests, failures: UInt64(failures))
+    }
+  }
 
   private let scope: TrialScope
-  private let past: Answers
+  private let past: PairCalls.ByPair
+  /// Just before the trial.
+  private let latest: PairCalls.ByPair
   private let expected: [TrialPair]
-  private var own: [TrialPair: TriedCalls] = [:]
-  private var others: Answers = [:]
-  /// The calls of the scope that a timeout has cut: on the trial nodes, and before or beside them.
-  private var cuts: (own: TrialEvidence.Tallies, usual: TrialEvidence.Tallies) = ([:], [:])
+  private var own: [TrialPair: Case] = [:]
+  private var others: PairCalls.ByPair = [:]
   /// Pairs with any request, also a failed one.
   private var seen: Set<TrialPair> = []
   /// Pairs that were active as the trial began: the first step may count their requests from before it.
   private var straddling: Set<TrialPair>
+  private(set) var silence: TrialSilence
+  /// Of the pairs that the change concerns.
+  private(set) var candidate: Tally = .init()
+  private(set) var baseline: Tally = .init()
 
-  /// - Parameter past: of the trial nodes.
-  init(of trial: Trial, past: [TrialAnswer.Count]) {
-    scope = trial.scope
-    self.past = past.answers()
+  /// - Parameters:
+  ///   - past: of the trial nodes.
+  ///   - uncovered: pairs that only other nodes have had.
+  init(scope: TrialScope, past: [TrialAnswer.Count], uncovered: [TrialPair]) {
+    self.scope = scope
+    self.past = past.byPair.spread
+    latest = past.byPair { $0.latest ?? Tally() }.spread
+    silence = TrialSilence(scope: scope, past: past)
     straddling = Set(past.filter { $0.pace ?? 0 > 0 }.map(\.pair))
-    expected = Set(past.filter { trial.scope.contains($0.pair) && $0.hasToBeTried }.map(\.pair) + trial.uncovered).sorted()
-    cuts.usual = adding(past, to: [:])
+    expected = Set(past.filter { scope.contains($0.pair) && $0.hasToBeTried }.map(\.pair) + uncovered).sorted()
   }
 
-  private func adding(_ counts: [TrialAnswer.Count], to cuts: TrialEvidence.Tallies) -> TrialEvidence.Tallies {
-    counts.reduce(into: cuts) { sums, count in
-      guard scope.contains(count.pair), sums.hasRoom(for: count.pair) else { return }
-      sums[count.pair, default: Tally()].add(Tally(requests: count.tally.requests, failures: UInt64(count.cuts ?? 0)))
+  mutating func observe(trialNodes: [TrialAnswer.Count], others otherNodes: [TrialAnswer.Count]) {
+    for count in trialNodes where scope.contains(count.pair) { candidate.add(count.tally) }
+    for count in otherNodes where scope.contains(count.pair) {
+      baseline.add(count.tally)
+      if others.hasRoom(for: count.pair) { others[count.pair, default: PairCalls()].add(count) }
     }
-  }
-
-  mutating func observe(trialNodes: [TrialAnswer.Count], others: [TrialAnswer.Count]) {
-    for (pair, answers) in others.answers() where scope.contains(pair) && self.others.hasRoom(for: pair) {
-      self.others[pair, default: AnswerCounts()].add(answers)
+    let tried = trialNodes.byPair
+    let compared = otherNodes.byPair
+    silence.observe(trialNodes: tried, others: compared)
+    let theirs = compared.spread
+    for (pair, step) in tried.spread where own.hasRoom(for: pair) {
+      observe(step, of: pair, beside: theirs[pair]?.tally ?? Tally())
     }
-    // The baseline keeps its failures, so that those which have become 4xx are no loss.
-    for (pair, answers) in trialNodes.answers(withFailures: false) where scope.contains(pair) && own.hasRoom(for: pair) {
-      let usual = self.others[pair] ?? past[pair] ?? AnswerCounts()
-      own[pair, default: TriedCalls()].add(step: answers, beside: usual)
-    }
-    cuts = (adding(trialNodes, to: cuts.own), adding(others, to: cuts.usual))
     let active = Set(trialNodes.filter { $0.tally.requests > 0 }.map(\.pair)).subtracting(exchange(&straddling, with: []))
     if seen.count < TrialLimits.judgedPairsMax { seen.formUnion(active) }
   }
 
+  private mutating func observe(_ step: PairCalls, of pair: TrialPair, beside theirs: Tally) {
+    var known = own[pair] ?? Case()
+    var usual = theirs
+    if Self.isBaseline(theirs.requests, for: step.tally.requests) {
+      known.others.add(theirs)
+    } else {
+      usual = known.step(of: past[pair]?.tally ?? Tally(), beside: step.tally)
+    }
+    let excused = Double(min(usual.requests, 1 << 50)) * excusedShare(of: pair)
+    usual.failures = max(usual.failures, UInt64(excused.rounded()))
+    known.judge.observe(candidate: step.tally, baseline: usual)
+    if scope.contains(pair), let answers = step.remainingAnswers {
+      // The baseline keeps its failures, so that those which have become 4xx are no loss.
+      known.calls.add(step: answers, beside: others[pair]?.answers ?? past[pair]?.answers ?? AnswerCounts())
+      known.cuts.add(step.cuts)
+    }
+    own[pair] = known
+  }
+
+  /// Beside far fewer requests, not even a pair that fails wholly looks worse.
+  private static func isBaseline(_ requests: UInt64, for tried: UInt64) -> Bool { requests > tried / 4 }
+
+  // MARK: Failures
+
+  /// The share of a pair that failed on the trial nodes just before the trial, and so is not the change's doing.
+  private func excusedShare(of pair: TrialPair) -> Double {
+    guard let before = latest[pair].flatMap({ $0.tally.requests > 0 ? $0.tally : nil }) ?? past[pair]?.tally,
+      before.failures >= TrialLimits.excusingFailuresMin || !scope.contains(pair)
+    else { return 0 }
+    return before.share
+  }
+
+  /// The pair with the highest doubt, if that is at least so high.
+  func failures(on nodes: String, doubted least: Double) -> String? {
+    worst(among: own.filter { $0.value.judge.doubt >= least }, on: nodes)
+  }
+
+  /// A pair of the change that may yet prove broken. Beside a baseline that fails, too, one or two bad steps are chance.
+  func doubtedAtTheEnd(on nodes: String) -> String? {
+    let doubted = own.filter { pair, known in
+      let judge = known.judge
+      return scope.contains(pair) && judge.doubt >= Judge.stepDoubtMax
+        && (judge.baseline.failures == 0 || judge.doubt > 2 * Judge.stepDoubtMax)
+    }
+    return worst(among: doubted, on: nodes)
+  }
+
+  private func worst(among doubted: [TrialPair: Case], on nodes: String) -> String? {
+    let found = doubted.max { a, b in
+      (a.value.judge.doubt, a.value.judge.candidate.failures, b.key) < (
+        b.value.judge.doubt, b.value.judge.candidate.failures, a.key
+      )
+    }
+    guard let (pair, known) = found else { return nil }
+    let usual = known.others.requests > 0 ? "\(known.others.failedText) on the other nodes" : earlierFailures(of: pair)
+    return "\(pair.text): \(known.judge.candidate.failedText) requests failed or were refused on \(nodes), \(usual)"
+  }
+
+  /// A call that loses its service is counted under another name, so a new pair need not be a new call.
+  private func earlierFailures(of pair: TrialPair) -> String {
+    if let before = past[pair] { return "\(before.tally.failedText) there before the trial" }
+    guard let former = silence.predecessor(of: pair), let before = past[former] else {
+      return "and none was counted under this name there before the trial"
+    }
+    return "in place of \(former.text), with \(before.tally.failedText) there before the trial"
+  }
+
+  // MARK: Other differences
+
   /// The first pair of the change whose responses have become worse: clearly, or at the end of the trial probably.
   func regression(on nodes: String, isAtEnd: Bool) -> String? {
-    let former = Dictionary(grouping: expected.filter { past[$0] != nil }, by: \.countingEnd)
-    for (pair, tried) in own.sorted(by: { $0.key < $1.key }) {
+    let former = Dictionary(grouping: expected.filter { past[$0]?.answers != nil }, by: \.countingEnd)
+    for (pair, tried) in own.mapValues(\.calls).sorted(by: { $0.key < $1.key }) where tried.answers.total > 0 {
       let answers = tried.answers
       let baselines = baselines(of: pair, beside: hasGrown(pair, by: \.total) ? former[pair.countingEnd] ?? [] : [])
       // The steps were compared with the pair itself, which says nothing where it has taken over the calls of another.
-      let isMoved = baselines.contains { $0.answers != others[pair] && $0.answers != past[pair] }
+      let isMoved = baselines.contains { $0.answers != others[pair]?.answers && $0.answers != past[pair]?.answers }
       // What the other nodes have, too, or what the pair had before, is not the change's doing.
       guard let first = baselines.first,
         let found = (isMoved ? Regression.allCases : tried.lasting).first(where: { kind in
@@ -71,8 +162,9 @@ struct TrialComparison: Sendable {
 
   /// Streams and sessions are few among the calls and last long, so one that is cut stands for many.
   func cutCalls(on nodes: String) -> String? {
-    for (pair, tally) in cuts.own.sorted(by: { $0.key < $1.key }) where tally.failures > 0 {
-      let usual = cuts.usual[pair] ?? Tally()
+    for (pair, tally) in own.mapValues(\.cuts).sorted(by: { $0.key < $1.key }) where tally.failures > 0 {
+      var usual = past[pair]?.cuts ?? Tally()
+      usual.add(others[pair]?.cuts ?? Tally())
       guard usual.failures == 0 || tally.isClearlyWorse(than: usual, by: 0) else { continue }
       return "\(pair.text): a timeout has cut \(tally.failures) of its responses or connections on \(nodes), "
         + "and \(usual.failures) without the change"
@@ -82,46 +174,46 @@ struct TrialComparison: Sendable {
 
   /// The past is up to ten minutes long, so this errs towards no.
   private func hasGrown(_ pair: TrialPair, by count: (AnswerCounts) -> UInt64) -> Bool {
-    (own[pair].map { count($0.answers) } ?? 0) / 2 >= max(1, past[pair].map(count) ?? 0)
+    (own[pair].map { count($0.calls.answers) } ?? 0) / 2 >= max(1, past[pair]?.answers.map(count) ?? 0)
   }
 
   /// - Parameter siblings: pairs whose calls may have become this one's, as a whole or in part.
   private func baselines(of pair: TrialPair, beside siblings: [TrialPair]) -> [(answers: AnswerCounts, place: String)] {
-    let isNew = past[pair]?.total ?? 0 == 0 && others[pair]?.total ?? 0 == 0
+    let isNew = past[pair]?.answers?.total ?? 0 == 0 && others[pair]?.answers?.total ?? 0 == 0
     let ceased = siblings.filter { !seen.contains($0) }
     if case let former = isNew && ceased.isEmpty ? siblings : ceased, let first = former.first {
-      let all = former.reduce(into: AnswerCounts()) { $0.add(past[$1] ?? AnswerCounts()) }
+      let all = former.reduce(into: AnswerCounts()) { $0.add(past[$1]?.answers ?? AnswerCounts()) }
       return [(all, "of \(first.text) before the trial")]
     }
-    let theirs = others[pair].flatMap { $0.total > (own[pair]?.answers.total ?? 0) / 4 ? ($0, "on the other nodes") : nil }
-    let before = past[pair].flatMap {
+    let tried = own[pair]?.calls.answers.total ?? 0
+    let theirs = others[pair]?.answers.flatMap { Self.isBaseline($0.total, for: tried) ? ($0, "on the other nodes") : nil }
+    let before = past[pair]?.answers.flatMap {
       $0.total >= TrialLimits.requestsMin || theirs == nil ? ($0, "there before the trial") : nil
     }
     return [theirs, before].compactMap(\.self)
   }
 
   /// Pairs that the change concerns and that have had no request on the trial nodes, unless their calls now succeed as another pair.
-  ///
-  /// - Parameter hasMoved: whether another pair has gained the pace that a pair had just before the trial.
-  func untried(hasMoved: (TrialPair) -> Bool) -> [TrialPair] {
+  var untried: [TrialPair] {
     let successors = own.keys.filter { hasGrown($0, by: \.successes) }
-    let working = own.filter { $0.value.answers.successes > $0.value.answers.total / 2 }.keys
+    let working = own.filter { $0.value.calls.answers.successes > $0.value.calls.answers.total / 2 }.keys
     let grown = Set(successors.map(\.countingEnd))
     let busy = Set(working.map(\.countingEnd))
     return expected.filter { pair in
       guard !seen.contains(pair) else { return false }
-      return past[pair] == nil || !(grown.contains(pair.countingEnd) || busy.contains(pair.countingEnd) && hasMoved(pair))
+      return past[pair]?.answers == nil
+        || !(grown.contains(pair.countingEnd) || busy.contains(pair.countingEnd) && silence.hasMoved(pair))
     }
   }
 
   /// The latency of all pairs that the change concerns.
   func latency(on nodes: String, withDifferences: Bool = false) -> String {
-    func sum(_ all: Answers) -> AnswerCounts {
-      all.reduce(into: AnswerCounts()) { if scope.contains($1.key) { $0.add($1.value) } }
+    func sum(_ all: PairCalls.ByPair) -> AnswerCounts {
+      all.reduce(into: AnswerCounts()) { if scope.contains($1.key), let answers = $1.value.answers { $0.add(answers) } }
     }
     let theirs = sum(others)
     let (usual, place) = theirs.total > 0 ? (theirs, "on the other nodes") : (sum(past), "before")
-    let all = sum(own.mapValues(\.answers))
+    let all = own.values.reduce(into: AnswerCounts()) { $0.add($1.calls.answers) }
     return all.latency("on \(nodes)", beside: usual, place)
       + (withDifferences ? all.differences("on \(nodes)", beside: usual, place) : "")
   }

@@ -22,12 +22,13 @@ public struct TrialJudge: Sendable {
   private static let latenessMilliseconds: UInt64 = 5_000
 
   public let trial: Trial
-  private var evidence: TrialEvidence?
   private var comparison: TrialComparison?
   private var chain: TrialChain?
   /// Of the nodes that have told theirs before the first step was judged. Earlier versions do so only as trial nodes.
   private var pasts: [NodeName: [TrialAnswer.Count]] = [:]
   private var judgedSteps: Int = 0
+  /// For how long the earliest trial node has had the change.
+  private var served: Duration = .zero
   private var heard: [NodeName: Instant]
   /// Stands until the log has it, whatever comes later.
   private var harm: String?
@@ -62,25 +63,25 @@ public struct TrialJudge: Sendable {
       return dropped
     }
     if let obstacle { return ruling(.wait, obstacle) }
-    guard let evidence, judgedSteps > 0 else { return ruling(.wait, "no step is analyzed yet") }
-    let others = evidence.baseline.requests > 0 ? ", \(evidence.baseline.failedText) on the other nodes" : ""
+    guard let comparison, judgedSteps > 0 else { return ruling(.wait, "no step is analyzed yet") }
+    let others = comparison.baseline.requests > 0 ? ", \(comparison.baseline.failedText) on the other nodes" : ""
     let counts =
-      "\(evidence.candidate.failedText) requests failed or were refused on \(names)\(others)"
-      + (comparison?.latency(on: names, withDifferences: judgedSteps == trial.steps) ?? "")
+      "\(comparison.candidate.failedText) requests failed or were refused on \(names)\(others)"
+      + comparison.latency(on: names, withDifferences: judgedSteps == trial.steps)
     guard judgedSteps == trial.steps else {
-      return ruling(.wait, evidence.worst(on: names).map { "inconclusive: \($0.sentence)" } ?? counts)
+      return ruling(.wait, comparison.failures(on: names, doubted: Judge.stepDoubtMax).map { "inconclusive: \($0)" } ?? counts)
     }
-    if let loss = forecast ?? comparison?.cutCalls(on: names) {
+    if let loss = forecast ?? comparison.cutCalls(on: names) {
       return ruling(.drop, "\(loss); if that is intended, apply the change without --trial; \(counts)")
     }
-    guard evidence.candidate.requests >= TrialLimits.requestsMin else {
+    guard comparison.candidate.requests >= TrialLimits.requestsMin else {
       return ruling(
         .drop,
-        "not analyzed: \(evidence.candidate.requests) of \(TrialLimits.requestsMin) requests that it concerns came to \(names)")
+        "not analyzed: \(comparison.candidate.requests) of \(TrialLimits.requestsMin) requests that it concerns came to \(names)"
+      )
     }
-    if let doubted = evidence.doubtedAtTheEnd(on: names) { return ruling(.drop, "inconclusive: \(doubted); try it longer") }
-    let untried = comparison?.untried(hasMoved: evidence.silence.hasMoved) ?? []
-    let silent = TrialPair.list(untried, besides: trial.furtherUncovered)
+    if let doubted = comparison.doubtedAtTheEnd(on: names) { return ruling(.drop, "inconclusive: \(doubted); try it longer") }
+    let silent = TrialPair.list(comparison.untried, besides: trial.furtherUncovered)
     let open = TrialPair.list(trial.nodes.flatMap { answers[$0]?.outlasting ?? [] }, besides: 0).map {
       "the new timeout on the streams or connections of \($0) that were open before the trial"
     }
@@ -92,14 +93,15 @@ public struct TrialJudge: Sendable {
     return ruling(.promote, "\(counts)\(gaps.joined()); bodies were not compared")
   }
 
-  /// The ruling in place of a promotion if `top` has an error that came with the change. Its nodes cannot wait for that to end.
+  /// The ruling in place of a promotion if `top` has an error that came with the change. It waits as long as its nodes can.
   ///
   /// - Parameter began: of the trial, in milliseconds since 1970.
   public func objection(among errors: [StandingError], since began: UInt64) -> TrialRuling? {
     let services = chain?.changedServices ?? []
-    return errors.first { $0.follows(began, at: services) }.map {
-      ruling(.drop, "top has an error that began during the trial: \($0.text)")
-    }
+    guard let error = errors.first(where: { $0.follows(began, at: services) }) else { return nil }
+    return served < .seconds(trial.seconds) + TrialLimits.hold
+      ? ruling(.wait, "the promotion waits for an error in top to end: \(error.text)")
+      : ruling(.drop, "top has an error that began during the trial: \(error.text)")
   }
 
   private var forecast: String? {
@@ -134,10 +136,10 @@ public struct TrialJudge: Sendable {
     let during = series.flatMap { $0.dropFirst() }.reduce(0, +)
     let steps = (1...judgedSteps).count { step in series.contains { $0.count > step && $0[step] > 0 } }
     guard steps >= TrialLimits.stepsMin - 1, during > 3 * before * Double(judgedSteps),
-      during >= max(10, Regression.tolerance * Double(evidence?.candidate.requests ?? 0))
+      during >= max(10, Regression.tolerance * Double(comparison?.candidate.requests ?? 0))
     else { return nil }
     return
-      "\(Int(during)) requests on \(names) have had no response for 10 s, beside \(evidence?.candidate.requests ?? 0) that have ended"
+      "\(Int(during)) requests on \(names) have had no response for 10 s, beside \(comparison?.candidate.requests ?? 0) that have ended"
   }
 
   /// Judges the steps that all have closed. Returns what keeps it from that.
@@ -145,10 +147,10 @@ public struct TrialJudge: Sendable {
     if judgedSteps == 0 { pasts.merge(answers.compactMapValues(\.past)) { known, _ in known } }
     if let node = trial.nodes.first(where: { answers[$0]?.ageMilliseconds == nil }) { return "waiting for \(node)" }
     let own = trial.nodes.compactMap { answers[$0] }
-    if evidence == nil {
+    served = .milliseconds(own.compactMap(\.ageMilliseconds).max() ?? 0)
+    if comparison == nil {
       let past = trial.nodes.flatMap { pasts[$0] ?? [] }
-      evidence = TrialEvidence(scope: trial.scope, past: past)
-      comparison = TrialComparison(of: trial, past: past)
+      comparison = TrialComparison(scope: trial.scope, past: past, uncovered: trial.uncovered)
     }
     let living = trial.baseline.filter { answers[$0.key] != nil || !gone.contains($0.key) }
     let silent = living.filter { answers[$0.key]?.ageMilliseconds == nil && $0.value > 0 }
@@ -167,20 +169,19 @@ public struct TrialJudge: Sendable {
     for step in 0..<min(closed, trial.steps - judgedSteps) where harm == nil {
       let tried = own.flatMap { $0.steps[step] }
       let compared = others.flatMap { $0.steps[step] }
-      evidence?.observe(trialNodes: TrialEvidence.sum(tried), others: TrialEvidence.sum(compared))
       comparison?.observe(trialNodes: tried, others: compared)
       if chain == nil { chain = TrialChain(scope: trial.scope, past: pasts.values.flatMap { $0 }) }
       chain?.observe(tried + withPast.flatMap { $0.steps[step] })
       judgedSteps += 1
-      if let worst = evidence?.worst(on: names), worst.doubt >= Judge.takeBackDoubt {
-        harm = worst.sentence
+      if let failures = comparison?.failures(on: names, doubted: Judge.takeBackDoubt) {
+        harm = failures
         blamesRequests = true
       }
       guard harm == nil, judgedSteps >= TrialLimits.stepsMin else { continue }
       if let comparison, let regression = comparison.regression(on: names, isAtEnd: judgedSteps == trial.steps) {
         harm = regression + comparison.latency(on: names)
       } else {
-        harm = hanging(own) ?? evidence?.silence.sentence(on: names).map { "not analyzed: \($0)" } ?? chain?.regression
+        harm = hanging(own) ?? comparison?.silence.sentence(on: names).map { "not analyzed: \($0)" } ?? chain?.regression
       }
     }
     return nil

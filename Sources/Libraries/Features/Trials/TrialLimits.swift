@@ -5,6 +5,8 @@ public enum TrialLimits {
   public static let seconds: ClosedRange<Int> = 40...1_800
   /// After its duration, a trial node serves the change so long for the verdict to come: an election and a successor's questions fit.
   public static let grace: Duration = .seconds(30)
+  /// A promotion may wait for so much of `grace`. The rest is for the verdict to reach the trial nodes.
+  static let hold: Duration = grace - .seconds(stepSeconds)
   /// A trial node that gives the judge no answer for so long counts as lost. Membership mostly says so sooner.
   static let silence: Duration = .seconds(15)
   /// With fewer requests on the trial nodes, a change is not judged.

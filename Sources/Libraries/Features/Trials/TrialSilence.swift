@@ -6,7 +6,7 @@ struct TrialSilence: Sendable {
   private let usual: [TrialPair: UInt64]
   /// The busy pairs that the change concerns.
   private let watched: [TrialPair]
-  private var steps: [TrialEvidence.Tallies] = []
+  private var steps: [PairCalls.ByPair] = []
   /// For each watched pair that the other nodes have had, whether their last step has it.
   private var goesOn: [TrialPair: Bool] = [:]
 
@@ -16,10 +16,10 @@ struct TrialSilence: Sendable {
     watched = usual.filter { $0.value >= TrialLimits.busyRequestsMin && scope.contains($0.key) }.keys.sorted()
   }
 
-  mutating func observe(trialNodes: TrialEvidence.Tallies, others: TrialEvidence.Tallies) {
+  mutating func observe(trialNodes: PairCalls.ByPair, others: PairCalls.ByPair) {
     steps = Array(steps.suffix(TrialLimits.stepsMin - 1)) + [trialNodes]
     for pair in watched {
-      let isHeard = (others[pair]?.requests ?? 0) > 0
+      let isHeard = (others[pair]?.tally.requests ?? 0) > 0
       if isHeard || goesOn[pair] != nil { goesOn[pair] = isHeard }
     }
   }
@@ -41,7 +41,7 @@ struct TrialSilence: Sendable {
   }
 
   private func pace(of pair: TrialPair) -> Double {
-    steps.reduce(0.0) { $0 + Double($1[pair]?.requests ?? 0) } / Double(max(1, steps.count))
+    steps.reduce(0.0) { $0 + Double($1[pair]?.tally.requests ?? 0) } / Double(max(1, steps.count))
   }
 
   /// A quarter is enough, since `usual` errs on the high side.

@@ -15,14 +15,3 @@ struct TriedCalls: Sendable {
   /// The ways in which most of the last steps were worse.
   var lasting: [Regression] { Regression.allCases.filter { kind in 2 * worse.count { $0.contains(kind) } > worse.count } }
 }
-
-extension [TrialAnswer.Count] {
-  /// - Parameter withFailures: false leaves out what `Count.tally` has as failed, but not the callers that have given up.
-  func answers(withFailures: Bool = true) -> [TrialPair: AnswerCounts] {
-    reduce(into: [:]) { sums, count in
-      guard var answers = count.answers else { return }
-      answers.failures = Swift.max(answers.failures, count.tally.failures) - (withFailures ? 0 : count.tally.failures)
-      sums[count.pair, default: AnswerCounts()].add(answers)
-    }
-  }
-}
