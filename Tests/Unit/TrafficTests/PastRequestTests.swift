@@ -139,6 +139,21 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     #expect(cause(seen()) == nil)
   }
 
+  @Test(arguments: [(200, 404, nil), (500, 404, 0), (404, 404, 1), (500, 403, 1), (200, 500, 1)] as [(UInt16, UInt16, Int?)])
+  func `a dependency's 404 is the cause only if it was passed on`(above: UInt16, below: UInt16, hop: Int?) {
+    let page = seen(.gateway, from: "gateway", to: "page", status: above, began: 1_000, took: 9_000)
+    #expect(cause(page, seen(from: "page-v1", to: "denylist", status: below, began: 2_000, took: 1_000))?.hop == hop)
+  }
+
+  @Test func `a dependency's 404 hides neither a lost route nor a delay`() {
+    var page = seen(.gateway, from: "gateway", to: "page", status: 500, began: 1_000, took: 9_000)
+    let lost = seen(from: "page-v1", status: 404, flags: "NR", details: "route_not_found", began: 2_000, took: 100)
+    let denylist = seen(from: "page-v1", to: "denylist", status: 404, began: 3_000, took: 100)
+    #expect(cause(page, lost, denylist)?.kind == .noRoute)
+    page = seen(.gateway, from: "gateway", to: "page", began: 1_000, took: 3_000_000) { $0.interest = .slow }
+    #expect(cause(page, denylist)?.kind == .slowUpstream)
+  }
+
   @Test func `users' text stays in its line`() {
     let text = RequestStory([seen { $0.path = "/\nnext      rm -rf /\u{1B}[2J" }]).text(of: "id")
     #expect(!text.contains("\nnext") && !text.contains("\u{1B}"))

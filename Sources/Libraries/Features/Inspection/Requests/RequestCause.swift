@@ -41,9 +41,13 @@ public struct RequestCause: Hashable, Sendable, Codable {
 extension RequestStory {
   /// The call at which a failure began. One that an application has answered itself may come of a call below it.
   fileprivate var failure: Int? {
-    guard var index = hops.indices.first(where: { hops[$0].request.hasFailed }) else { return nil }
+    guard var index = hops.indices.first(where: { hops[$0].isFault(countingRejection: hops[$0].depth == 0) }) else {
+      return nil
+    }
     while hops[index].failing.isAnsweredBehind,
-      let below = children(of: index).last(where: { hops[$0].request.hasFailed && !hops[$0].failing.has("DC") })
+      let below = children(of: index).last(where: {
+        hops[$0].isFault(countingRejection: hops[index].isPlainRejection) && !hops[$0].failing.has("DC")
+      })
     {
       index = below
     }
@@ -77,6 +81,14 @@ extension RequestStory {
 }
 
 extension RequestStory.Hop {
+  /// An application's 404 or the like, which is how a cache or a denylist says no.
+  fileprivate var isPlainRejection: Bool {
+    request.hasFailed && failing.isAnsweredBehind && failing.result.outcome == .succeeded
+  }
+
+  /// - Parameter countingRejection: whether a plain rejection has reached the client.
+  fileprivate func isFault(countingRejection: Bool) -> Bool { isPlainRejection ? countingRejection : request.hasFailed }
+
   /// The side that knows why it failed: the workload's where it refused the call, or could not reach its application.
   var failing: PastRequest {
     if let caller, caller.request.has("UT", "DC", "UO", "NR", "NC", "UH", "FI") { return caller.request }
