@@ -43,8 +43,9 @@ struct ServiceCircumstances {
   }
 
   private func row(of place: ServiceEndpoints.Place) -> WorkloadRow? {
-    let names = place.workload.prefix { $0 != "@" }.split(separator: "/").compactMap { try? DNSLabel(String($0)) }
-    guard let node = place.node, names.count == 2 else { return nil }
-    return view.registry.workload(.workload(node, namespace: names[0], name: names[1]), live: [])?.row
+    guard let node = place.node, let namespace = try? DNSLabel(place.namespace), let name = try? DNSLabel(place.name) else {
+      return nil
+    }
+    return view.registry.workload(.workload(node, namespace: namespace, name: name), live: [])?.row
   }
 }

@@ -12,6 +12,9 @@ struct ServiceEndpoints {
     var node: NodeName?
     /// `namespace/name@node`; empty outside the mesh.
     var workload: String
+    /// Of the workload.
+    var namespace: String
+    var name: String
     var version: String
     var health: EndpointHealth
     var via: String
@@ -65,8 +68,9 @@ struct ServiceEndpoints {
         party,
         rows.map { placed in
           Place(
-            address: placed.row.address, node: placed.owner, workload: "\(party.id)@\(placed.owner)", version: "",
-            health: placed.isReachable ? .healthy : .unreachable, via: "")
+            address: placed.row.address, node: placed.owner, workload: "\(party.id)@\(placed.owner)",
+            namespace: party.namespace, name: party.name, version: "", health: placed.isReachable ? .healthy : .unreachable,
+            via: "")
         })
     }
   }
@@ -107,7 +111,7 @@ extension ServiceEndpoints.Place {
     let facts = endpoint.workload.map { snapshot.workloads[$0] }
     self.init(
       address: AddressForm.hostPort(endpoint.address, endpoint.port), node: facts?.site == nil ? facts?.node : nil,
-      workload: facts?.key ?? "",
+      workload: facts?.key ?? "", namespace: facts?.namespace ?? "", name: facts?.name ?? "",
       version: facts?.version ?? "", health: endpoint.health,
       via: endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mutual TLS", site: facts?.site?.string)
   }

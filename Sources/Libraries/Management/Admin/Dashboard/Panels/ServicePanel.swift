@@ -143,14 +143,13 @@ struct ServicePanel {
     _ problems: ServiceProblems, _ overview: MeshOverview
   ) -> ServiceView.EndpointView {
     let ejected = overview.traffic.ejected[MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address)] ?? []
-    let name = String(place.workload.prefix { $0 != "@" }.split(separator: "/").last ?? "")
     let health = ejected.isEmpty ? place.health.rawValue : "ejected by \(ejected.sorted().joined(separator: ", "))"
     let isUp = place.health == .healthy && ejected.isEmpty
     let level: HealthLevel = problems.blamed[place.workload] ?? (isUp ? .usual : .atRisk)
     // Only the callers' nodes know of the attempts that never arrived.
-    let sent = byReplica[[name.isEmpty ? place.address : name, place.node?.string ?? ""]]
+    let sent = byReplica[[place.name.isEmpty ? place.address : place.name, place.node?.string ?? ""]]
     return ServiceView.EndpointView(
-      name: name, address: place.address, version: place.version, node: place.node?.string ?? "", via: place.via,
+      name: place.name, address: place.address, version: place.version, node: place.node?.string ?? "", via: place.via,
       health: isUp ? problems.remark(on: place.workload) ?? health : health,
       level: level.rawValue, rate: DashboardTable.short(received?.rate ?? 0),
       failed: sent?.failedPercent ?? DashboardTable.short((received?.failedShare ?? 0) * 100),
