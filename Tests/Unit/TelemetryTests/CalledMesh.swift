@@ -56,12 +56,19 @@ struct CalledMesh {
     }
   }
 
-  var problems: [MeshProblem] {
+  private var health: (graph: MeshGraph, problems: [MeshProblem]) {
     var (calls, series, facts) = (MeshCalls(), series, MeshHealth.Facts(now: now + 9_000))
     calls.add(series.recent(elapsed: 9), series.names, at: facts.now)
     facts.breakdown = breakdown
-    return MeshHealth(MeshGraph([], calls), facts).problems
+    let graph = MeshGraph([], calls)
+    return (graph, MeshHealth(graph, facts).problems)
   }
 
+  var errors: [StandingError] {
+    let (graph, problems) = health
+    return StandingError.all(among: problems, in: graph)
+  }
+
+  var problems: [MeshProblem] { health.problems }
   var texts: [String] { problems.map(\.text) }
 }

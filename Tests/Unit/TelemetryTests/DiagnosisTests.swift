@@ -57,6 +57,16 @@ import Testing
     #expect(mesh.problems.map(\.service) == ["default/gateway"])
   }
 
+  @Test(arguments: ["api", "batch"]) func `an error follows only from services whose calls lead to the failing ones`(
+    caller: String
+  ) {
+    let sources = [api, CalledMesh.source("api", "stock"), CalledMesh.source("batch", "stock")]
+    var mesh = CalledMesh()
+    mesh.steps(3) { for source in sources { $0.call(source, 40, source.caller.name == caller ? failed : CalledMesh.ok) } }
+    #expect(mesh.errors.map { $0.follows(0, at: ["default/web"]) } == [caller == "api"])
+    #expect(mesh.errors.map { $0.follows(0, at: ["default/stock"]) } == [true])
+  }
+
   @Test func `a cold start does not become usual`() {
     var mesh = CalledMesh()
     for (steps, time) in [(1, 3_000.0), (4, 50), (3, 3_000)] { mesh.steps(steps) { $0.call(api, 20, taking: time) } }

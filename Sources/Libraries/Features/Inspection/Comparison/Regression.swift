@@ -24,7 +24,7 @@ public enum Regression: CaseIterable, Sendable {
     switch self {
     case .errors, .lostSuccesses: nil
     case .slowTail: (5, 0.99, 1_000)
-    case .slowness: (2, 0.9, 100)
+    case .slowness: (2, 0.9, HealthRules.quickMilliseconds)
     }
   }
 
@@ -35,7 +35,7 @@ public enum Regression: CaseIterable, Sendable {
     switch self {
     case .errors, .slowTail: Judge.defaultLimit
     case .lostSuccesses: Self.tolerance
-    case .slowness: 0.5
+    case .slowness: HealthRules.majority
     }
   }
 

@@ -7,7 +7,7 @@ public struct StandingError: Sendable {
   var workloads: Set<String> = []
   /// Its service, and those that fail as a result.
   var failing: Set<String> = []
-  /// Its service, and all whose calls lead there.
+  /// Its service, the callers that it fails, and all whose calls lead to those.
   var upstream: Set<String> = []
 
   /// Whether it began with something that was done to one of these services, there or further down.
@@ -22,12 +22,15 @@ extension StandingError {
 
   public static func all(among problems: [MeshProblem], in graph: MeshGraph) -> [StandingError] {
     problems.filter { $0.level == .failing && $0.service != nil }.prefix(errorsMax).map { problem in
-      var open = graph.services.indices.filter { graph.services[$0].party.id == problem.service }
-      var reached = Set(open)
+      let all = [problem] + problem.consequences
+      let failed = graph.services.indices.filter { graph.services[$0].party.id == problem.service }
+      let inbound = failed.flatMap { graph.services[$0].callers }
+      let lines = all.filter { $0.service == problem.service }.flatMap { $0.lines ?? inbound }
+      var open = lines.map { graph.lines[$0].from }
+      var reached = Set(failed + open)
       while let index = open.popLast() {
         open += graph.services[index].callers.map { graph.lines[$0].from }.filter { reached.insert($0).inserted }
       }
-      let all = [problem] + problem.consequences
       return StandingError(
         text: problem.text, since: problem.since, workloads: Set(problem.workloads),
         failing: Set(all.compactMap(\.service)), upstream: Set(reached.map { graph.services[$0].party.id }))

@@ -6,6 +6,8 @@ public struct CallBreakdown: Hashable, Sendable {
   public struct Row: Hashable, Sendable {
     /// The step under way and those before it, which make about a minute.
     static let minute: Int = CallSeriesSteps.minute + 1
+    /// The step under way may have only just begun, so the one before it counts as now, too.
+    static let latest: Range<Int> = 0..<2
     /// One more period has the rest of the 15 minutes.
     static let periodCount: Int = minute + 1
 

@@ -56,7 +56,7 @@ struct CallFinding: Sendable {
   var noticed: UInt64 { badCalls { $0.result.kind != .retriedAttempt } }
 
   /// Retries are there to hide a moment's failures, and every host is busy for a moment.
-  var isLasting: Bool { periods.count { rows.tally($0..<($0 + 1)).failures > 0 } > 2 }
+  var isLasting: Bool { periods.count { rows.tally($0..<($0 + 1)).failures > 0 } > CallBreakdown.Row.latest.count }
 
   /// Findings are ordered by the calls that they have cost in the last minute.
   var weight: UInt64 { badCalls(in: 0..<CallBreakdown.Row.minute) { $0.result.kind != .retriedAttempt } }
@@ -67,12 +67,14 @@ struct CallFinding: Sendable {
   var isOfStrangers: Bool { result.answer != .failure && badRows.allSatisfy { $0.source.caller.kind != .service } }
 
   /// A failover ends all sessions at once. Those that replace them stay open, and so are too few calls to show that it is over.
-  var hasPaused: Bool { result.isOpaque && rows.tally(0..<2).failures == 0 }
+  var hasPaused: Bool { result.isOpaque && rows.tally(CallBreakdown.Row.latest).failures == 0 }
 
   var level: HealthLevel {
     let isHarmless = symptom.isSlowness || noticed < HealthRules.failuresMin || hasPaused
     // A rejection is the service's fault only for certain if it gives hardly anything else, and did before.
-    let isUncertain = symptom == .regression(.lostSuccesses) && (tally.share < 0.5 || usual == nil && result.answer != .failure)
+    let isUncertain =
+      symptom == .regression(.lostSuccesses)
+      && (tally.share < HealthRules.majority || usual == nil && result.answer != .failure)
     return isHarmless || isUncertain ? .atRisk : .failing
   }
 

@@ -32,7 +32,7 @@ struct FaultPlace: Hashable, Sendable {
   private let score: Double
 
   /// A difference that is certain may still be too small to explain anything.
-  private static let contrast: Double = 4
+  static let contrast: Double = 4
 
   func contains(_ source: CallSource) -> Bool { values.contains(dimension.value(of: source)) }
 

@@ -52,7 +52,7 @@ struct FindingWords {
   /// Nil unless a circuit breaker is open because the requests that it lets through hang.
   private var hanging: String? {
     guard finding.result.reason == .overflow else { return nil }
-    let answered = finding.rows.filter { $0.result.answer == .success }.tally(0..<2).requests
+    let answered = finding.rows.filter { $0.result.answer == .success }.tally(CallBreakdown.Row.latest).requests
     let isStuck = finding.rows.contains { [.timeout, .callerLeft].contains($0.result.reason) }
     return answered == 0 && isStuck ? "it answers none of the requests that reach it, so its circuit breaker is open" : nil
   }

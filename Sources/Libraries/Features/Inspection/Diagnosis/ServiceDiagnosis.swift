@@ -4,6 +4,8 @@ import Telemetry
 struct ServiceDiagnosis: Sendable {
   /// Nobody reads more of one symptom at one service.
   private static let placesMax: Int = 3
+  /// The first long polls of a service get so long to succeed. It is the bound of a bucket.
+  private static let patienceSeconds: Double = 30
 
   /// As the callers' nodes have counted them, and as the service's own nodes have.
   let sent: [CallBreakdown.Row]
@@ -95,18 +97,21 @@ struct ServiceDiagnosis: Sendable {
     return Double(now.requests - now.failures) < Double(usual.successesAnHour) * seconds / 3600 * (1 - now.share / 2)
   }
 
-  /// A service or replica that has never worked has no good time to be compared with. The first long polls get half a minute.
+  /// A service or replica that has never worked has no good time to be compared with.
   private func hasNoSuccess(_ finding: CallFinding) -> Bool {
     guard !finding.result.isOpaque, finding.result.answer != .redirect,
       finding.rows.allSatisfy({ $0.result.answer != .success || $0.tally(finding.periods).requests == 0 })
     else { return false }
     if let place = finding.place { return place.dimension.isOfServers }
     guard finding.rows.allSatisfy({ breakdown.usual[$0.source.pair]?.answers.successes ?? 0 == 0 }) else { return false }
-    guard finding.symptom != .silence else { return finding.badRows.contains { $0.row.periods[0].count(above: 30_000) > 0 } }
+    guard finding.symptom != .silence else {
+      return finding.badRows.contains { $0.row.periods[0].count(above: Self.patienceSeconds * 1000) > 0 }
+    }
+    let earlier = (Int(Self.patienceSeconds / CallSeriesSteps.seconds) + 1)..<CallBreakdown.Row.periodCount
     // A denylist may rightly answer 404 to every call, and a stream may have nothing to say.
     return [0, 429].contains(finding.result.status) && finding.result.kind == .request
       && finding.tally.failures >= HealthRules.requestsMin
-      && finding.rows.tally(4..<CallBreakdown.Row.periodCount).failures > 0
+      && finding.rows.tally(earlier).failures > 0
   }
 
   /// Whether the far nodes have seen hardly any of the calls that were late at the near ones take even a part of that time.
@@ -116,7 +121,7 @@ struct ServiceDiagnosis: Sendable {
     else { return false }
     let nodes = Set(finding.badRows.map(\.source.toNode))
     let there = received.filter { $0.source.toNode.isEmpty || nodes.contains($0.source.toNode) }
-    let late = there.reduce(0) { $0 + $1.durations(inLast: finding.periods.count + 1).count(above: time / 2) }
-    return !there.isEmpty && late * 4 < finding.tally.failures
+    let late: UInt64 = there.reduce(0) { $0 + $1.durations(inLast: finding.periods.count + 1).count(above: time / 2) }
+    return !there.isEmpty && Double(late) * FaultPlace.contrast < Double(finding.tally.failures)
   }
 }

@@ -33,8 +33,8 @@ enum Symptom: Hashable, Sendable {
     case .regression(let regression):
       guard let before = usual?.answers else { return nil }
       guard isWaiting ? usual?.hasLongPolls == false : result.answer != .failure else { return nil }
-      // A short past has not seen what a busy host adds.
-      return regression.slowMilliseconds(beside: before).map { max($0, before.total < UsualCalls.enoughCalls ? 250 : 0) }
+      let least = before.total < UsualCalls.enoughCalls ? HealthRules.busyHostMilliseconds : 0
+      return regression.slowMilliseconds(beside: before).map { max($0, least) }
     }
   }
 }
@@ -75,7 +75,7 @@ extension [JudgedRow] {
     func sum(_ periods: Range<Int>) -> Tally { tallies[periods].reduce(into: Tally()) { $0.add($1) } }
     var end = sum(0..<minute).failures >= HealthRules.requestsMin ? minute : tallies.count
     while true {
-      let cuts = (2..<end).map { cut -> (at: Int, evidence: Double) in
+      let cuts = (CallBreakdown.Row.latest.count..<end).map { cut -> (at: Int, evidence: Double) in
         let newer = sum(0..<cut)
         let older = sum(cut..<end)
         let worsening = newer.failures >= HealthRules.failuresMin ? newer.evidence(beside: older) : 0

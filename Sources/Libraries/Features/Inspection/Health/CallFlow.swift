@@ -85,6 +85,10 @@ enum HealthRules {
   static let requestsMin: UInt64 = 20
   static let failuresMin: UInt64 = 3
   static let failedShareMin = 0.02
+  /// From this share on, what happens to calls is the rule and no exception.
+  static let majority: Double = 0.5
+  /// What a busy host may add, which a short past has not seen.
+  static let busyHostMilliseconds: Double = 250
   /// Nobody waits for less.
   static let quickMilliseconds: Double = 100
   /// Refusals are a problem for so long after the last one, which is known up to a step late.

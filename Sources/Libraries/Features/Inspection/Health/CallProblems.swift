@@ -5,6 +5,8 @@ import Telemetry
 /// Turns the diagnosis of the calls into problems, with what the cluster knows of their circumstances.
 struct CallProblems {
   let diagnosis: Diagnosis
+  /// The indices of the findings, by that of their cause.
+  private let byCause: [Int?: [Int]]
   private let graph: MeshGraph
   private let facts: MeshHealth.Facts
 
@@ -21,11 +23,11 @@ struct CallProblems {
       if !told.contains(source.pair) { breakdown.rows += line.flow.rows(of: source) }
     }
     diagnosis = Diagnosis(breakdown)
+    let findings = diagnosis.findings
+    byCause = Dictionary(grouping: findings.indices) { findings[$0].cause }
   }
 
-  func consequences(of index: Int) -> Set<Int> {
-    Set(diagnosis.findings.indices.filter { diagnosis.findings[$0].cause == index })
-  }
+  func consequences(of index: Int) -> Set<Int> { Set(byCause[index] ?? []) }
 
   /// The lines of the graph on which a finding has bad calls.
   func lines(of finding: CallFinding) -> [Int] {
@@ -47,6 +49,7 @@ struct CallProblems {
       link: change.map { "config?revision=\($0.revision)" } ?? MeshHealth.link("service", "name", party.id), service: party.id)
     problem.failure = finding.result.outcome.failure
     problem.finding = index
+    problem.lines = lines(of: finding)
     problem.explainedFindings = consequences(of: index)
     problem.isOfSomeRequests = [.route, .path, .caller].contains(finding.place?.dimension) && finding.symptom == .failure
     problem.weight = finding.weight
@@ -125,13 +128,15 @@ struct CallProblems {
   func change(before finding: CallFinding) -> MeshHealth.Facts.Change? {
     let moment = start(of: finding)
     let callers = Set(finding.badRows.map(\.source.caller))
+    let step = CallSeriesSteps.milliseconds
     let latest = facts.changes.last { change in
-      (moment - min(moment, 10_000)...moment + 10_000).contains(change.time)
+      (moment - min(moment, step)...moment + step).contains(change.time)
         && callers.contains { change.concerns($0, finding.service) }
     }
     // A change within that step may as well have ended them.
     return latest.flatMap {
-      $0.time <= moment || facts.now >= moment + 20_000 && finding.rows.tally(0..<2).failures > 0 ? $0 : nil
+      $0.time <= moment || facts.now >= moment + 2 * step && finding.rows.tally(CallBreakdown.Row.latest).failures > 0
+        ? $0 : nil
     }
   }
 }

@@ -275,7 +275,7 @@ public struct MeshHealth: Sendable {
     }
     // Nobody calls a gateway, so its row shows the requests that it sends.
     for (index, service) in graph.services.enumerated() where service.party.kind == .gateway {
-      if service.flow.numbers.failedShare > 0.5, service.calls.contains(where: { lines[$0] == .failing }) {
+      if service.flow.numbers.failedShare > HealthRules.majority, service.calls.contains(where: { lines[$0] == .failing }) {
         services[index] = .failing
       }
     }

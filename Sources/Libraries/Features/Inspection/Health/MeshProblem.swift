@@ -26,6 +26,8 @@ public struct MeshProblem: Sendable, Hashable {
   /// Indices into the findings of the `Diagnosis`: the one that it tells, and those that follow from it.
   var finding: Int?
   var explainedFindings: Set<Int> = []
+  /// The lines of the graph that have its bad calls; nil where it may concern every caller.
+  var lines: [Int]?
   /// The calls that it has cost in the last minute.
   var weight: UInt64 = 0
   /// The nodes of a service that has no healthy endpoint.
