@@ -245,7 +245,7 @@ extension ReleaseInfo {
     for side in [primary, canary] {
       let cells = [side.name, "\(side.weight) %", "\(side.healthyWorkloads)", "\(side.requests)", "\(side.failures)"]
       let classes = [side.redirects, side.rejections].map { $0.map { "\($0)" } ?? "-" }
-      let times = [side.p50Milliseconds, side.p99Milliseconds].map { $0.map { "\(oneDecimal($0)) ms" } ?? "-" }
+      let times = [side.p50Milliseconds, side.p99Milliseconds].map { $0.map { "\(DurationRange(around: $0))" } ?? "-" }
       table.row(cells + classes + times + (slowMilliseconds == nil ? [] : ["\(side.slow)"]))
     }
     let example = failedRequest.map { ["One of those requests: mesh-node explain \(Terminal.clean($0))"] } ?? []

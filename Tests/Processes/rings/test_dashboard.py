@@ -199,6 +199,13 @@ def test_no_table_cuts_a_text_short_at_any_width(page):
             assert page.run("document.documentElement.scrollWidth <= innerWidth"), f"{view} at {width} px"
 
 
+def test_a_percentile_is_shown_as_its_bucket_as_in_top(page):
+    texts = page.run("import('./format.js').then(({ bucket }) => [0.25, 0.7, 5, 750, 1750, 20000, 3600000].map(bucket))")
+    assert texts == ["<0.5ms", "0.5-1ms", "1-5ms", "0.5-1s", "1-2.5s", "10-30s", ">1800s"]
+    show(page, "services")
+    page.wait(r"/\d-[\d.]+m?s/.test(document.querySelector('tbody').textContent)", "a bucket in the table")
+
+
 def test_odd_names_stay_text(page):
     show(page, "service?name=default/reviews")
     page.wait("document.querySelector('.rules')", "the routes")

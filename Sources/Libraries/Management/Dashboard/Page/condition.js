@@ -1,6 +1,6 @@
 // The state of a service in words, and the calls that the mesh itself has refused: the same on every view.
 import { h } from './dom.js'
-import { count, percent, time } from './format.js'
+import { bucket, count, percent } from './format.js'
 import { to } from './place.js'
 
 const siteOf = s => s.name.split('@')[1]
@@ -34,7 +34,7 @@ export function condition(s, numbers) {
 
 // The one figure that matters most of a service or a call; null where all is well.
 export const trouble = (numbers, id, level, failed) => level === 2 && failed ? `${percent(failed)} fail` : level && isRefused(numbers, id) ? 'refused' : null
-export const figure = (numbers, id, level, failed, p99) => trouble(numbers, id, level, failed) ?? time(p99)
+export const figure = (numbers, id, level, failed, p99) => trouble(numbers, id, level, failed) ?? bucket(p99)
 
 const reasons = {
   denied: 'denied by a policy', invalid_token: 'invalid token', mtls_required: 'plaintext at a STRICT port', no_route: 'no route', registry_only: 'blocked by REGISTRY_ONLY',

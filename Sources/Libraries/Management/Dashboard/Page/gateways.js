@@ -1,7 +1,7 @@
 // The front door: listeners, routes and traffic, then moving addresses, certificates by ACME, logins, UDP, error pages and compression.
 // A part that is not used is left out.
 import { h } from './dom.js'
-import { count, percent, rate, time, when } from './format.js'
+import { bucket, count, percent, rate, when } from './format.js'
 import { icon, levels, objectLink, serviceLink, table } from './parts.js'
 import { read } from './picture.js'
 import { got, state } from './state.js'
@@ -53,7 +53,7 @@ function traffic() {
   return calls.length && section('Traffic', 'Through the gateways of all nodes',
     table('Traffic', ['Service', ['Calls', 'number'], ['Failures', 'number'], ['p99', 'number'], 'Gateway'], calls.map(i => {
       const [from, to] = mesh.shape.calls[i].map(end => mesh.services[end]), [all, failed, p99, , level] = numbers.calls[i]
-      return { key: `${from.id} ${to.id}`, level, cells: [serviceLink(to.id, to.name), rate(all), percent(failed), time(all ? p99 : null), from.name] }
+      return { key: `${from.id} ${to.id}`, level, cells: [serviceLink(to.id, to.name), rate(all), percent(failed), bucket(all ? p99 : null), from.name] }
     })))
 }
 

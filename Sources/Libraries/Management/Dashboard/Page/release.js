@@ -1,7 +1,7 @@
 // The latest release of a service: both versions side by side, the judge's sentence, and the way to end it.
 import { ask } from './api.js'
 import { h } from './dom.js'
-import { percent, time } from './format.js'
+import { bucket, percent, time } from './format.js'
 import { badge, objectLink } from './parts.js'
 import { to } from './place.js'
 import { keep, keyOf, state } from './state.js'
@@ -33,7 +33,7 @@ function side(s, one, role, isDoubted) {
   return h('div', { class: 'side', key: role }, h('h3', null, one.name, ' ', h('span', { class: 'sub' }, role), h('b', null, percent(one.weight))),
     h('div', { class: 'portion', 'aria-hidden': 'true' }, h('i', { style: { width: `${one.weight}%` } })),
     h('dl', { class: 'pairs' }, pair(s.isTCP ? 'Connections' : 'Requests', one.requests), pair('Failed', part(one.failures), isDoubted && one.failures ? 'risk' : ''),
-      one.p50Milliseconds == null ? null : [pair('3xx', part(one.redirects)), pair('4xx', part(one.rejections)), pair('Median', time(one.p50Milliseconds))],
+      one.p50Milliseconds == null ? null : [pair('3xx', part(one.redirects)), pair('4xx', part(one.rejections)), pair('Median', bucket(one.p50Milliseconds))],
       slow ? pair(`Over ${time(slow)}`, part(one.slow), isDoubted && one.slow ? 'risk' : '') : null,
       pair('Healthy', `${one.healthyWorkloads} workload${one.healthyWorkloads === 1 ? '' : 's'}`, one.healthyWorkloads || !s.release.isUnderWay ? '' : 'risk')))
 }

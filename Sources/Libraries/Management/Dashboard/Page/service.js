@@ -3,7 +3,7 @@ import { ask } from './api.js'
 import { changeMarks, chart } from './chart.js'
 import { condition, figure, reasonOf, refusalsOf } from './condition.js'
 import { h } from './dom.js'
-import { lasting, percent, rate, time, when } from './format.js'
+import { bucket, lasting, percent, rate, time, when } from './format.js'
 import { badge, cautions, difference, icon, levels, objectLink, outcome, serviceLink, table } from './parts.js'
 import { callId } from './panel.js'
 import { read } from './picture.js'
@@ -32,7 +32,7 @@ export const service = {
       release(s),
       h('section', { class: `charts ${s.isTCP ? 'pair' : ''}`, key: 'charts', 'aria-label': 'Last 15 minutes' },
         one(calls, s.series.rate, rate), one('Failures', s.series.failed, percent, { kind: 'failures', least: 5 }),
-        s.isTCP ? null : chart({ title: 'Time, p99 and p50', lines: [{ name: 'p99', values: s.series.p99 }, { name: 'p50', values: s.series.p50 }], write: time, marks, share,
+        s.isTCP ? null : chart({ title: 'Time, p99 and p50', lines: [{ name: 'p99', values: s.series.p99 }, { name: 'p50', values: s.series.p50 }], write: bucket, scale: time, marks, share,
           tall: true, ...s.series }),
         s.isTCP ? null : one('Under way at once', s.series.busy, n => `${n < 10 ? n.toFixed(1) : Math.round(n)} requests`)),
       h('section', { key: 'why', class: `why ${levels[s.level]}` },
@@ -51,7 +51,7 @@ export const service = {
         table('Endpoints', ['Workload', 'Address', 'Version', 'Node', 'Reached by', 'Health', [calls, 'number'], ['Failures', 'number'], ...s.isTCP ? [] : [['p99', 'number']]],
           s.endpoints.map(e => ({ key: `${e.address} ${e.node} ${e.name}`, level: e.level,
             cells: [e.name || '–', h('code', null, e.address), e.version, h('a', { href: to('nodes', { node: e.node }) }, e.node), e.via, e.health, rate(e.rate), percent(e.failed),
-              ...s.isTCP ? [] : [time(e.p99)]] })))) : null,
+              ...s.isTCP ? [] : [bucket(e.p99)]] })))) : null,
       h('div', { class: 'three', key: 'around' }, around(s),
         h('section', null, h('h2', null, 'Policies'),
           h('dl', { class: 'pairs' }, s.policies.map(p => h('div', { key: p.name }, h('dt', null, p.name),
@@ -78,7 +78,7 @@ function byRoute(list) {
   const columns = ['Route', ...['Requests', 'Retries', 'Failed attempts', '4xx', 'p99'].map(name => [name, 'number'])]
   return h('section', { key: 'by route' }, h('h2', null, 'Requests by route'), h('p', { class: 'sub' }, 'In the last minute, as the callers saw them.'),
     table('Requests by route', columns, list.map(one => ({ key: `route ${one.name}`,
-      cells: [one.name || 'no rule', String(one.requests), String(one.retries), percent(one.failed), percent(one.clientErrors), time(one.p99)] }))))
+      cells: [one.name || 'no rule', String(one.requests), String(one.retries), percent(one.failed), percent(one.clientErrors), bucket(one.p99)] }))))
 }
 
 function around(s) {
