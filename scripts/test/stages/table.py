@@ -17,8 +17,8 @@ POOLS = {
     "compute": Pool(lanes=2, niceness=10, minutes=60),
     # The rings wait for `make test` and for this build, so the two share the processor evenly.
     "release": Pool(lanes=1, niceness=10, minutes=75),
-    # Only the last rings need this build.
-    "earlier": Pool(lanes=1, niceness=19, minutes=75),
+    # With a lower priority, the rings would hold this build up until no time is left for `upgrade`.
+    "earlier": Pool(lanes=1, niceness=10, minutes=75),
     # `make test` first gives its own stages their time to end.
     "tier": Pool(lanes=1, niceness=0, minutes=75, grace_seconds=90),
     # One lane where stages cannot have networks of their own.
