@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable
 
 from diagnosis_lab import CHECKED, OUTSIDE, Authority, Scene, Steps, service
-from diagnosis_traffic import CLOSED, GAVE_UP, UNTRUSTED, Calls, answers, hangs, query, share, takes, until
+from diagnosis_traffic import CLOSED, GAVE_UP, UNTRUSTED, Calls, answers, hangs, outcome, query, share, takes, until
 from fault_lab import TO_APP, route
 from objects import GATEWAY, GATEWAY_PORT, document
 from site_network import inside, shell
@@ -85,6 +85,23 @@ def only_404(scene: Scene) -> Steps:
     yield
     app.manner = answers(404)
     calls.expect(20, 404)
+
+
+@fault("uploads", NO_ANSWER, entry="uploads")
+def upload_is_never_read(scene: Scene) -> Steps:
+    def upload() -> int:
+        with socket.create_connection(caller.proxy, 4) as connection:
+            connection.sendall(b"PUT http://uploads/ HTTP/1.1\r\nhost: uploads\r\ncontent-length: 32000000\r\n\r\n" + bytes(32_000_000))
+            return int(connection.recv(12)[9:])
+
+    app = scene.app("uploads")
+    caller = scene.caller()
+    yield
+    app.takes_over = lambda connection: scene.lab.ended.wait()
+    calls = scene.repeat(lambda: outcome(upload), rate=0.5)
+    scene.begin(calls)
+    calls.expect(10, GAVE_UP)
+    calls.ended.set()
 
 
 @fault("^error: db fails .*connections", "without an answer", wrong=f"{BLAMES_ABSENCE}|idleTimeout|requests", entry="db")

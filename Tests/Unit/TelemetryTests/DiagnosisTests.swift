@@ -112,6 +112,30 @@ import Testing
     #expect(mesh.texts == ["api is slow: 40 of 40 requests have had no response for 10 s"])
   }
 
+  @Test func `a pair with few and slow calls that falls silent is a problem`() {
+    var mesh = CalledMesh()
+    mesh.steps(4) { $0.call(api, 3, taking: 4_000) }
+    mesh.steps(3) { _ in }
+    mesh.steps(1) {
+      $0.call(api, 7, CallResult(.waiting), taking: 15_000)
+      $0.call(api, 3, CallResult(.waiting), taking: 35_000)
+    }
+    #expect(mesh.problems.map(\.service) == ["default/api"])
+  }
+
+  @Test func `a caller whose node names no replicas is not blamed for one`() {
+    var old = CalledMesh.source("cron", "api")
+    old.replica = ""
+    var mesh = CalledMesh()
+    mesh.steps(4) {
+      $0.call(CalledMesh.source("web", "api", replica: "api-1"), 20)
+      $0.call(CalledMesh.source("web", "api", replica: "api-2"), 20, failed)
+      $0.call(old, 10)
+      $0.call(old, 10, failed)
+    }
+    #expect(mesh.problems.map(\.workloads) == [["default/api-2@n2"]])
+  }
+
   @Test(arguments: [UInt64(3), 50]) func `the deepest slow service is the cause, at any rate and for as long as it is slow`(
     count: UInt64
   ) {

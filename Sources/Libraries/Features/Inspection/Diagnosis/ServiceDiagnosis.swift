@@ -49,8 +49,8 @@ struct ServiceDiagnosis: Sendable {
         found.append(finding)
       }
       guard let place else { break }
-      // The calls without a path were counted before that path was known to fail.
-      rest.removeAll { place.contains($0.source) || place.dimension == .path && $0.source.path.isEmpty }
+      // Calls whose place is unknown may lie there too: those of older nodes, and those from before a path was known to fail.
+      rest.removeAll { place.contains($0.source) || place.dimension.value(of: $0.source).isEmpty }
     }
     return found
   }
@@ -62,7 +62,7 @@ struct ServiceDiagnosis: Sendable {
     case .failure, .networkFailure, .noEndpoint:
       guard finding.noticed >= HealthRules.failuresMin || finding.isLasting else { return nil }
       if finding.hasPaused, finding.symptom == .noEndpoint, finding.tally.share < 1 { return nil }
-    case .silence: guard hasNoSuccess(finding) else { return nil }
+    case .silence: guard hasNoSuccess(finding) || hasFallenSilent(finding) else { return nil }
     case .regression(let regression):
       guard regression != .slowness || finding.isLasting else { return nil }
       finding.usual = usual(ifWorse: finding, by: regression, among: all)
@@ -112,6 +112,14 @@ struct ServiceDiagnosis: Sendable {
     return [0, 429].contains(finding.result.status) && finding.result.kind == .request
       && finding.tally.failures >= HealthRules.requestsMin
       && finding.rows.tally(earlier).failures > 0
+  }
+
+  /// A pair with few and slow calls would take minutes to show a regression.
+  private func hasFallenSilent(_ finding: CallFinding) -> Bool {
+    let waiting: UInt64 = finding.badRows.reduce(0) { $0 + $1.row.periods[0].count(above: Self.patienceSeconds * 1000) }
+    return waiting >= HealthRules.failuresMin
+      && finding.badRows.allSatisfy { breakdown.usual[$0.source.pair]?.hasLongPolls == false }
+      && finding.rows.filter { $0.result.kind == .request }.tally(CallBreakdown.Row.latest).requests == 0
   }
 
   /// Whether the far nodes have seen hardly any of the calls that were late at the near ones take even a part of that time.
