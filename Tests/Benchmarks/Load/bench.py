@@ -28,14 +28,15 @@ from pairs import Direct, OursCaptured, pairs
 from peers import (BULK_MODES, Envoy, EnvoyGuarded, EnvoyScaled, HAProxy, HAProxyScaled, Nginx, NginxScaled, Ours, OursGuarded,
                    OursOnCores, OursScaled, OursTwoHops, Peer, Site, answers, eventually, rivals)
 from tables import Samples, absolute, grid, microseconds, milliseconds, relative, size
-from tcp_pairs import OursCapturedTCP, tcp_pairs
+from tcp_pairs import OursCapturedTCP, redis_command, tcp_pairs
 
 CALL = "captured, STRICT, a policy"
 CALL_RATE = 1000
 CALL_AT_RATE = f"{CALL}, {CALL_RATE}/s, open loop"
 CALL_ONLY, MEMORY_ONLY, OPAQUE_ONLY = "captured", "memory", "opaque"
 OPAQUE: str = "opaque TCP, "
-EXCHANGES: str = f"{OPAQUE}a small exchange, 64 connections"
+EXCHANGES: str = f"{OPAQUE}a GET of redis-benchmark, 16 connections"
+REDIS_REQUESTS: int = 20_000
 STREAM: str = f"{OPAQUE}a megabyte of one stream"
 # A pool of connections is full after the first load or the second. One that is not after so many loses its connections.
 WARM_UPS_MAX: int = 6
@@ -245,12 +246,27 @@ class Bench:
         self.measure(f"{CALL}, 64 connections", peers, load, warm_up=lambda peer: load(peer, seconds=1))
         self.open_loop(CALL_AT_RATE, [*peers, Direct(self.site)], load, CALL_RATE, connections=16)
 
+    def redis(self, peer: Peer, requests: int, command: str = "get", handshake_seconds: float = 0) -> dict:
+        address, port = peer.target("redis")
+        options = f"-h {address} -p {port} -c 16 -n {requests} -t {command} -d 100 --csv".split()
+        before = peer.cpu_seconds()
+        done = self.execute([*peer.client, "taskset", "-c", "1", "redis-benchmark", *options])
+        if done.returncode != 0:
+            raise RuntimeError(f"redis-benchmark failed: {done.stderr.strip()}")
+        rate = re.search(r'"GET","(\d+)', done.stdout)
+        return {"requests": requests, "perSecond": int(rate[1]) if rate else 0, "cpuSeconds": peer.cpu_seconds() - before - handshake_seconds}
+
     def opaque(self, peers: list[Peer]) -> None:
-        """The exchanges are short HTTP messages, which no proxy reads."""
         for peer in peers:
             eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
-        self.measure(EXCHANGES, peers, lambda peer: self.http(peer, work="mesh", path="/bytes/64"))
-        self.measure(STREAM, peers, lambda peer: self.push(peer, connections=1))
+        # One request on each connection stores the value, and shows what connecting costs.
+        handshakes = {peer: sorted(self.redis(peer, 16, "set")["cpuSeconds"] for _ in range(3))[1] for peer in peers}
+        self.measure(EXCHANGES, peers, lambda peer: self.redis(peer, REDIS_REQUESTS, handshake_seconds=handshakes[peer]))
+
+        def stream(peer: Peer) -> dict:
+            return self.push(peer, connections=1)
+
+        self.measure(STREAM, peers, stream, warm_up=stream)
 
     def is_meshed(self, peer):
         try:
@@ -363,8 +379,16 @@ class Bench:
             self.with_peers([OursCaptured(self.site, 91, self.mesh_node, self.origin_command()), *pairs(self.site, policy=True)], self.call)
 
     def run_opaque(self) -> None:
-        if self.wanted(EXCHANGES) or self.wanted(STREAM):
-            self.with_peers([OursCapturedTCP(self.site, 81, self.mesh_node, self.origin_command()), *tcp_pairs(self.site)], self.opaque)
+        if not self.wanted(EXCHANGES) and not self.wanted(STREAM):
+            return
+        if not shutil.which("redis-server"):
+            self.notes.append("opaque TCP is left out: Redis is not installed (apt-get install redis-server)")
+            return
+        with subprocess.Popen(redis_command(self.site), stdout=subprocess.DEVNULL) as redis:
+            try:
+                self.with_peers([OursCapturedTCP(self.site, 81, self.mesh_node, self.origin_command()), *tcp_pairs(self.site)], self.opaque)
+            finally:
+                redis.kill()
 
     def run_two_hops(self):
         if self.wanted("two hops with mTLS, 1 KB, 64 connections") or self.wanted("two hops at 3000/s, open loop"):

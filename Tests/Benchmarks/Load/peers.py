@@ -31,6 +31,7 @@ class Site:
         self.directory, self.network = directory, network
         self.origin = f"{network}.200"
         self.origin_port, self.sink_port = origin_port, origin_port + 1
+        self.redis_port = origin_port + 2
         self.scale_services, self.scale_endpoints = 1000, 10
         self.make_certificates()
 
@@ -119,9 +120,9 @@ class Peer:
             roots += parents.get(pid, [])
         return all_pids
 
-    def cpu_seconds(self):
+    def cpu_seconds(self, pids=None):
         total = 0
-        for pid in self.pids():
+        for pid in pids or self.pids():
             try:
                 # The process's CPU clock, as clock_getcpuclockid(3) names it: /proc counts in ticks of 10 ms.
                 total += time.clock_gettime(~pid << 3 | 2)

@@ -6,6 +6,7 @@ from pairs import FAR_PORT, STRICT, OursCaptured
 from peers import HTTP, TCP, Envoy, HAProxy, Rival, Site, envoy_cluster, envoy_type, eventually, rivals
 
 LARGE_BUFFERS: str = "large buffers"
+REDIS: int = 6379
 SERVICE: str = """---
 apiVersion: v1
 kind: Service
@@ -23,23 +24,30 @@ spec:
 """
 
 
+def redis_command(site: Site) -> list[str]:
+    return ["taskset", "-c", "1", "redis-server", "--bind", site.origin, "--port", str(site.redis_port), "--save", "", "--protected-mode", "no"]
+
+
 class OursCapturedTCP(OursCaptured):
     def __init__(self, site: Site, host: int, program: str, origin: list[str]) -> None:
         super().__init__(site, host, program, origin)
-        self.sink: str = ""
-        self.mesh.write_config("bench.yaml", SERVICE.replace("NAME", "echo") + SERVICE.replace("NAME", "sink"))
+        self.addresses: dict[str, str] = {}
+        self.mesh.write_config("bench.yaml", "".join(SERVICE.replace("NAME", name) for name in ("echo", "sink", "redis")))
         self.mesh.write_config("policies.yaml", STRICT + POLICY)
 
     def start(self) -> None:
         super().start()
-        self.sink = eventually(lambda: self.resolve("sink"), "the sink has an address")
+        self.mesh.spawn("redis-server", [*self.mesh.network, *redis_command(self.site)])
+        for work, name in (("tcp", "sink"), ("redis", "redis")):
+            self.addresses[work] = eventually(lambda: self.resolve(name), f"{name} has an address")
 
     def run_workloads(self) -> None:
-        self.mesh.run("sink", self.site.sink_port, None, node="n1", options=("--address", self.site.origin, "--service-port", "9080"))
+        for name, port in (("sink", self.site.sink_port), ("redis", self.site.redis_port)):
+            self.mesh.run(name, port, None, node="n1", options=("--address", self.site.origin, "--service-port", "9080"))
         super().run_workloads()
 
     def target(self, work: str) -> tuple[str, int]:
-        return self.sink if work == "tcp" else self.service, 9080
+        return self.addresses.get(work, self.service), 9080
 
 
 class TCPPair(Rival):
@@ -47,7 +55,10 @@ class TCPPair(Rival):
 
     def ways(self) -> list[tuple[int, int, int]]:
         """The ports of the near proxy, the far proxy and the server."""
-        return [(HTTP, FAR_PORT, self.site.origin_port), (TCP, FAR_PORT + 1, self.site.sink_port)]
+        return [(HTTP, FAR_PORT, self.site.origin_port), (TCP, FAR_PORT + 1, self.site.sink_port), (REDIS, FAR_PORT + 2, self.site.redis_port)]
+
+    def target(self, work: str) -> tuple[str, int]:
+        return (self.address, REDIS) if work == "redis" else super().target(work)
 
 
 class HAProxyTCPPair(TCPPair, HAProxy):

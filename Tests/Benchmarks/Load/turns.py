@@ -13,6 +13,7 @@ import os
 import signal
 import statistics
 import subprocess
+import threading
 import time
 from collections.abc import Callable
 from concurrent import futures
@@ -31,7 +32,8 @@ LEFT_OUT = ("open loop", "memory", "10 MB", "both ways")
 class Turns(Bench):
     def __init__(self, mesh_node, mesh_load, only, for_manual):
         super().__init__(mesh_node, mesh_load, quick=False, only=only, for_manual=for_manual)
-        self.seconds, self.loads = ROUND_SECONDS, []
+        self.seconds, self.loads = ROUND_SECONDS, {}
+        self.thread = threading.local()
 
     def is_published(self, name: str) -> bool:
         """The captured call stands for two hops."""
@@ -42,26 +44,45 @@ class Turns(Bench):
 
     def execute(self, command):
         load = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        self.loads.append(load)
+        self.loads[getattr(self.thread, "peer", None)] = load
         output, errors = load.communicate()
         return subprocess.CompletedProcess(command, load.returncode, output, errors)
 
     def round(self, peers, load):
         """Microseconds of CPU a request, for each peer."""
-        self.loads, before = [], [peer.cpu_seconds() for peer in peers]
+        def run(peer: Peer) -> dict:
+            self.thread.peer = peer
+            before = peer.cpu_seconds()
+            result = load(peer)
+            return {"cpuSeconds": peer.cpu_seconds() - before, **result}
+
+        self.loads = {}
         with futures.ThreadPoolExecutor(len(peers)) as pool:
-            results = [pool.submit(load, peer) for peer in peers]
-            for turn in itertools.cycle(range(len(peers))):
-                if all(result.done() for result in results):
-                    break
-                for index, process in enumerate(self.loads):
-                    process.send_signal(signal.SIGCONT if index == turn else signal.SIGSTOP)
-                time.sleep(TURN_SECONDS)
+            results = [pool.submit(run, peer) for peer in peers]
+            paused = self.take_turns(peers, results)
         self.notes += [f"{peer.name}: {result.result()['errors']} errors" for peer, result in zip(peers, results) if result.result().get("errors")]
-        return [self.cost(peer, start, result.result()) for peer, start, result in zip(peers, before, results)]
+        return [(result.result()["cpuSeconds"] - idle) * 1e6 / max(1, result.result()["requests"]) for result, idle in zip(results, paused)]
+
+    def take_turns(self, peers: list[Peer], results: list[futures.Future]) -> list[float]:
+        """Returns the CPU seconds of each peer while others had their turns, since its background work would count once for each of them.
+
+        The turn after a peer's own still counts against it, because it finishes its requests then. So do the first two cycles,
+        in which its load may not count yet.
+        """
+        pids = [peer.pids() for peer in peers]
+        paused = [0.0] * len(peers)
+        for turn in itertools.takewhile(lambda _: not all(result.done() for result in results), itertools.count()):
+            for peer, process in list(self.loads.items()):
+                process.send_signal(signal.SIGCONT if peer is peers[turn % len(peers)] else signal.SIGSTOP)
+            before = [peer.cpu_seconds(own) for peer, own in zip(peers, pids)]
+            time.sleep(TURN_SECONDS)
+            for index, peer in enumerate(peers):
+                if turn > 2 * len(peers) and (turn - index) % len(peers) > 1 and not results[index].done():
+                    paused[index] += peer.cpu_seconds(pids[index]) - before[index]
+        return paused
 
     def contenders(self, peers: list[Peer], load: Callable[[Peer], dict]) -> list[Peer]:
-        """The more proxies take turns, the more the idle work of each weighs against its requests."""
+        """The more proxies take turns, the fewer turns each gets."""
         costs = [(peer, peer.name.partition(" ")[0], cost) for peer, cost in zip(peers, self.round(peers, load))]
         return [peer for peer, program, cost in costs if all(cost <= HOPELESS * other for _, same, other in costs if same == program)]
 
