@@ -55,7 +55,8 @@ struct NodeMembership {
   private func warningOfOneVoter(without name: NodeName, until end: String = "a third control node has joined") -> String {
     let view = cluster.view
     if view.control.rights.isWorker(name) { return "" }
-    let staying = view.aliveNodes.filter { view.isControlNode($0) && view.control.posture(of: $0) == .active }
+    // A node that leaves may not have applied its own departure yet.
+    let staying = view.aliveNodes.filter { $0 != name && view.isControlNode($0) && view.control.posture(of: $0) == .active }
     guard staying.count == 2, view.raft.configuration.voters.count <= 2 else { return "" }
     return "\nwarning: the number of voters is always odd, so only one of \(staying[0]) and \(staying[1]) keeps its vote; "
       + "if that node fails before \(end), nothing can be changed until it returns"
