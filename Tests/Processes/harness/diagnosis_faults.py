@@ -410,11 +410,12 @@ def host_drops_new_connections(scene: Scene) -> Steps:
 def node_is_out_of_descriptors(scene: Scene) -> Steps:
     lab = scene.lab
     calls = visitors(scene)
+    app = lab.servers[-1]
     yield
+    # Idle clients would be evicted, and one free descriptor is enough for all visitors. These keep theirs.
+    app.manner = lambda path: hangs(path) if path == "/held" else 200
     lab.limit_files(lab.open_files() + 4)
-    with inside(OUTSIDE):
-        for _ in range(16):
-            lab.at_end.enter_context(socket.create_connection((lab.address, GATEWAY_PORT)))
+    scene.begin(scene.repeat(lambda: lab.through_gateway("/held", timeout=300), host=OUTSIDE))
     calls.expect(10, 503, CLOSED, GAVE_UP)
 
 
