@@ -22,6 +22,8 @@ class Group:
     tools: tuple[str, ...] = ()
     # Commits that harness/earlier.py has to build first, besides the last release.
     commits: tuple[str, ...] = ()
+    # As for a stage: a whole further build does not fit into every run.
+    turn_minutes: float | None = None
 
 
 # Each takes about six minutes or less. The two that build on another Debian take twice as long.
@@ -30,8 +32,8 @@ GROUPS: tuple[Group, ...] = (
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),
     Group("clients", ("clients", "shared_limit"), ("--large=500000000", "--calls=1000"), lanes=2, modules=("grpc", "websockets"),
           tools=("unpacked-nginx", "wrk")),
-    Group("debian-13", ("build_debian_13",)),
-    Group("debian-testing", ("build_debian_testing",)),
+    Group("debian-13", ("build_debian_13",), turn_minutes=25),
+    Group("debian-testing", ("build_debian_testing",), turn_minutes=25),
     Group("diagnosis", ("diagnosis",), lanes=2),
     Group("docker-26", ("compose",), ("--docker=26",), lanes=2),
     Group("engines", ("engines",)),

@@ -77,7 +77,8 @@ def in_turn(group: rotation.Group) -> Stage:
     stage = ring("in-turn", *group.rings, *group.options, lanes=group.lanes, after=("earlier",) if group.commits else ())
     waiting = [other.name for other in rotation.GROUPS if other != group]
     remarks = (f"{group.name}: {' '.join(group.rings)}", f"not in this run: {' '.join(waiting)}")
-    return dataclasses.replace(stage, command=["env", f"PYTHON_MODULES={' '.join(group.modules)}", *stage.command], remarks=remarks)
+    command = ["env", f"PYTHON_MODULES={' '.join(group.modules)}", *stage.command]
+    return dataclasses.replace(stage, command=command, remarks=remarks, turn_minutes=group.turn_minutes)
 
 
 def tour(name: str, program: str, build: str) -> Stage:
