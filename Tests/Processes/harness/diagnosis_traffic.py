@@ -44,8 +44,6 @@ def hangs(_: str) -> None:
 
 
 class App(Server):
-    request_queue_size: int = 128
-
     def __init__(self, name: str, host: str) -> None:
         self.name: str = name
         self.manner: Manner = answers(200)

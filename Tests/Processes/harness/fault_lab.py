@@ -47,6 +47,8 @@ class Server(socketserver.ThreadingTCPServer):
 
     allow_reuse_address = True
     daemon_threads = True
+    # With the default of 5, the kernel drops the SYNs of a burst, and `top` rightly reports connection timeouts.
+    request_queue_size: int = 128
 
     def __init__(self, address: tuple[str, int], behaviour: Behaviour) -> None:
         self.behaviour: Behaviour = behaviour
