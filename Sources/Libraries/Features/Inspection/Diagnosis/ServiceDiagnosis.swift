@@ -104,9 +104,7 @@ struct ServiceDiagnosis: Sendable {
     else { return false }
     if let place = finding.place { return place.dimension.isOfServers }
     guard finding.rows.allSatisfy({ breakdown.usual[$0.source.pair]?.answers.successes ?? 0 == 0 }) else { return false }
-    guard finding.symptom != .silence else {
-      return finding.badRows.contains { $0.row.periods[0].count(above: Self.patienceSeconds * 1000) > 0 }
-    }
+    guard finding.symptom != .silence else { return overdueCalls(of: finding) > 0 }
     let earlier = (Int(Self.patienceSeconds / CallSeriesSteps.seconds) + 1)..<CallBreakdown.Row.periodCount
     // A denylist may rightly answer 404 to every call, and a stream may have nothing to say.
     return [0, 429].contains(finding.result.status) && finding.result.kind == .request
@@ -116,10 +114,13 @@ struct ServiceDiagnosis: Sendable {
 
   /// A pair with few and slow calls would take minutes to show a regression.
   private func hasFallenSilent(_ finding: CallFinding) -> Bool {
-    let waiting: UInt64 = finding.badRows.reduce(0) { $0 + $1.row.periods[0].count(above: Self.patienceSeconds * 1000) }
-    return waiting >= HealthRules.failuresMin
+    overdueCalls(of: finding) >= HealthRules.failuresMin
       && finding.badRows.allSatisfy { breakdown.usual[$0.source.pair]?.hasLongPolls == false }
       && finding.rows.filter { $0.result.kind == .request }.tally(CallBreakdown.Row.latest).requests == 0
+  }
+
+  private func overdueCalls(of finding: CallFinding) -> UInt64 {
+    finding.badRows.reduce(0) { $0 + $1.row.periods[0].count(above: Self.patienceSeconds * 1000) }
   }
 
   /// Whether the far nodes have seen hardly any of the calls that were late at the near ones take even a part of that time.
