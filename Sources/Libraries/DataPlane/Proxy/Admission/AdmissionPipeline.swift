@@ -79,7 +79,7 @@ final class AdmissionPipeline {
 
   /// True when all steps have passed at once. Otherwise the subject is told: `refused`, or later `admitted`.
   static func admit(
-    _ subject: some AdmissionSubject, at point: EnforcementPoint, through steps: AdmissionSteps,
+    _ subject: some AdmissionSubject, at point: consuming EnforcementPoint, through steps: AdmissionSteps,
     of policies: InboundPolicies? = nil, filters: SelectedFilters? = nil
   ) -> Bool {
     let pipeline: AdmissionPipeline

@@ -39,7 +39,7 @@ extension Exchange {
         peers.source = meshSource(of: peer)
         return true
       }
-      guard let peer = caller.peer, let target = peer.target(in: state) else {
+      guard let peer = caller.peer, let target = lend(&state, to: peer.target) else {
         if let peer = caller.peer, let port = state.inboundTargets.udp[peer.serverName] {
           ConnectUDP.accept(self, to: port, from: meshSource(of: peer))
         } else {
@@ -318,14 +318,15 @@ extension Exchange {
     }
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, random: &worker.random) else { return nil }
     if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
-    attempt.ticket = ticket
     if routing.facts.hasSession { session.keep(token, at: ticket.key) }
     let endpoint = lend(&state) { worker.clusterManager.endpoint(of: ticket, in: cluster, of: $0.snapshot) }
-    return endpoint?.isForOtherPorts == true ? atCalledPort(endpoint) : endpoint
+    attempt.ticket = consume ticket
+    guard let endpoint else { return nil }
+    return endpoint.isForOtherPorts ? atCalledPort(endpoint) : endpoint
   }
 
-  @inline(never) private func atCalledPort(_ endpoint: Endpoint?) -> Endpoint? {
-    endpoint?.at(routeContext.port, isTunnel: false)
+  @inline(never) private func atCalledPort(_ endpoint: Endpoint) -> Endpoint? {
+    endpoint.at(routeContext.port, isTunnel: false)
   }
 
   private func stickyHash(_ cluster: ClusterIndex) -> UInt64? {

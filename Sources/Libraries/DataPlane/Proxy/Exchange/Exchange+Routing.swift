@@ -22,7 +22,7 @@ extension Exchange {
   func route(at gateway: Int, claims: VerifiedClaims?) {
     let gateways = snapshot.gateways
     let isHTTPS = caller.isTLS
-    routing.plan = lending(&head) {
+    routing.plan = lend(&head) {
       Router.route($0, in: gateways, at: gateway, isHTTPS: isHTTPS, claims, random: &worker.random, facts: &routing.facts)
     }
   }
@@ -30,12 +30,7 @@ extension Exchange {
   @inline(__always) func route(in table: RouteTable) {
     if caller.callsWorkload { return routeToWorkload() }
     let context = routeContext
-    routing.plan = lending(&head) { Router.route($0, context, in: table, random: &worker.random, facts: &routing.facts) }
-  }
-
-  /// The compiler copies a property of a class before it passes it on, but not an `inout` argument.
-  @inline(never) private func lending(_ head: inout RequestHead, to body: (borrowing RequestHead) -> RoutePlan) -> RoutePlan {
-    body(head)
+    routing.plan = lend(&head) { Router.route($0, context, in: table, random: &worker.random, facts: &routing.facts) }
   }
 
   private func routeToWorkload() {
