@@ -348,6 +348,22 @@ def test_stalled_streams_are_reset_when_memory_is_short(small_lab, peers, protoc
         eventually(is_served, "a new client is served while the stalled ones stay", PATIENCE)
 
 
+def test_a_tunnel_to_a_stalled_server_is_closed_when_memory_is_short(small_lab):
+    entrance, application = small_lab.place("n1"), small_lab.place("n2")
+    with socket.create_server((application.address, application.port), backlog=1024), contextlib.ExitStack() as stack:
+        small_lab.run("sink", application.port, ["sleep", "infinity"], options=["--protocol", "tcp", "--health-exec", "true"])
+        small_lab.run("caller", small_lab.place("n1").port, ["sleep", "infinity"], node="n1",
+                      options=["--forward", f"{entrance.port}=sink:{application.port}", "--health-exec", "true"])
+
+        def is_dropped():
+            for _ in range(10):
+                with contextlib.suppress(OSError):
+                    stack.enter_context(socket.create_connection((entrance.address, entrance.port), 0.2)).sendall(bytes(20 << 20))
+            return small_lab.metric("istio_tcp_connections_closed_total", node="n2", response_flags="OM")
+
+        eventually(is_dropped, "the server's node counts a connection that it has closed for its memory", PATIENCE)
+
+
 @contextlib.contextmanager
 def unread_sockets(byte_count):
     with contextlib.ExitStack() as stack:

@@ -71,16 +71,23 @@ import Testing
   }
 
   @Test func `streams that have stalled go before those of slow readers`() {
-    func backlog(still: Double, age: Double) -> Backlog { Backlog(standstill: .seconds(still), age: .seconds(age)) {} }
+    func backlog(still: Double, age: Double) -> Backlog {
+      Backlog(standstill: .seconds(still), age: .seconds(age), heldBytes: 0) {}
+    }
     let slow = backlog(still: 6, age: 20)
     let all = [slow, backlog(still: 0.4, age: 0.5), backlog(still: 2, age: 2), backlog(still: 45, age: 3600)]
     func dropped(allowed: Int, _ level: OverloadManager.Level) -> [Double] {
-      Backlog.surplus(of: all, allowed: allowed, at: level).map(\.standstill.inSeconds)
+      Backlog.surplus(of: all, allowed: allowed * OverloadLimits.backlogBytes, at: level).map(\.standstill.inSeconds)
     }
     #expect(dropped(allowed: 0, .normal) == [])
     #expect(dropped(allowed: 1, .strained) == [45])
     #expect(dropped(allowed: 2, .overloaded) == [45, 2])
     #expect(dropped(allowed: 1, .overloaded) == [45, 2, 0.4])
+  }
+
+  @Test func `a stalled stream with a grown window counts by its bytes`() {
+    let all = [2 << 20, 2 << 20, 0].map { Backlog(standstill: .seconds(5), age: .seconds(5), heldBytes: $0) {} }
+    #expect(Backlog.surplus(of: all, allowed: 3 << 20, at: .strained).map(\.heldBytes) == [2 << 20])
   }
 
   @Test func `a connection whose window uploads have closed gets no new requests`() async throws {

@@ -83,7 +83,7 @@ extension Exchange {
   /// The client's side drops the stream, because it has stalled while memory is short.
   func dropForMemory() {
     guard phase != .idle else { return }
-    if let tunnel { return tunnel.gone() }
+    if let tunnel { return tunnel.dropForMemory() }
     info.flags.insert(.overloadManager)
     info.details = OverloadLimits.droppedDetails
     dropUpstream()

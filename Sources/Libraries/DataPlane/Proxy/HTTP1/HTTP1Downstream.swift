@@ -474,7 +474,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     } else {
       return []
     }
-    let backlog = Backlog(standstill: standstill, age: now - exchange.info.began) { [self] in
+    let held = exchange.attempt.upstream?.heldBytes ?? 0
+    let backlog = Backlog(standstill: standstill, age: now - exchange.info.began, heldBytes: held) { [self] in
       exchange.dropForMemory()
       wasAborted = true
       close()

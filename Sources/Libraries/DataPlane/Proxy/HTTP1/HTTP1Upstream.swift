@@ -114,6 +114,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     }
   }
 
+  var heldBytes: Int { 0 }
+
   func waitForRoom() { isCongested = true }
 
   /// A whole request goes out with the others of this turn. Writes that follow each other closely wake their receivers once, and

@@ -14,8 +14,7 @@ final class HTTP2Downstream: Downstream {
   var slot = 0
 
   // The request's body: bytes that have arrived and were not taken.
-  private var waiting: [UInt8] = []
-  private var waitingStart = 0
+  private var waiting: HeldBody = .init()
   /// Bytes that arrive right now, before it is known whether they have to wait.
   private var arriving = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
   private var hasEnded = false
@@ -59,14 +58,14 @@ final class HTTP2Downstream: Downstream {
     guard let stream else { return }
     // Bytes after a final answer are dropped.
     guard exchange.phase != .idle else { return session.consumed(stream, bytes.count) }
-    if waitingCount == 0 {
+    if waiting.isEmpty {
       arriving = bytes
       exchange.pumpRequestBody()
       let rest = arriving
       arriving = UnsafeBufferPointer(start: nil, count: 0)
-      if !rest.isEmpty { waiting.append(contentsOf: rest) }
+      waiting.append(rest)
     } else {
-      waiting.append(contentsOf: bytes)
+      waiting.append(bytes)
     }
   }
 
@@ -90,11 +89,8 @@ final class HTTP2Downstream: Downstream {
 
   private func release() {
     stream = nil
-    if !waiting.isEmpty { waiting = [] }
-    waitingStart = 0
+    waiting.removeAll()
   }
-
-  private var waitingCount: Int { waiting.count - waitingStart }
 
   // MARK: What the exchange uses
 
@@ -107,13 +103,10 @@ final class HTTP2Downstream: Downstream {
       consumed(stream, bytes.count)
       return .data
     }
-    if waitingCount > 0 {
-      let bytes = waiting
-      let start = waitingStart
-      waiting = []
-      waitingStart = 0
-      bytes.withUnsafeBufferPointer { exchange.requestBody(UnsafeBufferPointer(rebasing: $0[start...])) }
-      consumed(stream, bytes.count - start)
+    if let bytes = waiting.takePart() {
+      movedAt = connection.worker.loop.now
+      bytes.withUnsafeBufferPointer { exchange.requestBody($0) }
+      consumed(stream, bytes.count)
       return .data
     }
     return hasEnded ? .end : .needMore
@@ -125,7 +118,7 @@ final class HTTP2Downstream: Downstream {
     connection.flush()
   }
 
-  var requestIsComplete: Bool { hasEnded && waitingCount == 0 && arriving.isEmpty }
+  var requestIsComplete: Bool { hasEnded && waiting.isEmpty && arriving.isEmpty }
 
   func interim(_ head: borrowing ResponseHead) {
     if let stream { session.interim(stream, head) }
@@ -180,9 +173,10 @@ final class HTTP2Downstream: Downstream {
   }
 
   var backlog: Backlog? {
-    guard let stream, max(pendingOutput, waitingCount) > ProxyLimits.outputLowWater else { return nil }
+    guard let stream, max(pendingOutput, waiting.count) > ProxyLimits.outputLowWater else { return nil }
     let now = connection.worker.loop.now
-    return Backlog(standstill: now - max(movedAt, stream.movedAt), age: now - exchange.info.began) { [self] in
+    let held = waiting.count + (exchange.attempt.upstream?.heldBytes ?? 0)
+    return Backlog(standstill: now - max(movedAt, stream.movedAt), age: now - exchange.info.began, heldBytes: held) { [self] in
       guard self.stream === stream else { return }
       release()
       session.reset(stream, .enhanceYourCalm)

@@ -28,7 +28,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   // The response, while the client takes it more slowly than it comes.
   private var isPaused = false
-  private var held: [UInt8] = []
+  private var held: HeldBody = .init()
   private var hasEnded = false
   private var trailers: HeaderBlock?
 
@@ -151,7 +151,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     guard let observer, self.stream === stream else { return }
     moved(bytes.count)
     if isPaused {
-      held.append(contentsOf: bytes)
+      held.append(bytes)
     } else {
       connection.touch(observer)
       session.consumed(stream, bytes.count)
@@ -169,15 +169,15 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     }
   }
 
+  var heldBytes: Int { held.count }
+
   func pause() { isPaused = true }
 
   func resume() {
     guard isPaused, let observer else { return }
     isPaused = false
     let began = use
-    if !held.isEmpty {
-      let bytes = held
-      held = []
+    while use == began, !isPaused, let bytes = held.takePart() {
       if let stream {
         session.consumed(stream, bytes.count)
         connection.flush()
@@ -288,7 +288,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     stream = nil
     waitingHead = nil
     failure = nil
-    if !held.isEmpty { held = [] }
+    held.removeAll()
     hasEnded = false
     connection.streamReleased(self)
     isEstablishedTunnel = false

@@ -5,6 +5,8 @@ struct Backlog {
   /// The time since the receiver last took some.
   let standstill: Duration
   let age: Duration
+  /// Those within its HTTP/2 window.
+  let heldBytes: Int
   /// Ends the stream with an error, and frees the bytes.
   let drop: () -> Void
 
@@ -12,16 +14,25 @@ struct Backlog {
   /// seconds, but it has come back before.
   var stillShare: Double { standstill / max(min(age, OverloadLimits.backlogMemory), .milliseconds(1)) }
 
+  private var bytes: Int { max(heldBytes, OverloadLimits.backlogBytes) }
+
   var isStalled: Bool { standstill >= OverloadLimits.stallTime && stillShare >= OverloadLimits.stallShare }
 
   /// Those that have to go while memory is short. While the node refuses requests, no stalled one stays, and the newest of the
   /// others go, since they have brought the shortage.
   ///
-  /// - Parameter allowed: so many hold little of the memory.
+  /// - Parameter allowed: bytes that are little of the memory.
   static func surplus(of all: [Backlog], allowed: Int, at level: OverloadManager.Level) -> [Backlog] {
     guard level > .normal else { return [] }
     let stalled = all.filter(\.isStalled).sorted { $0.standstill > $1.standstill }
-    if level == .strained { return Array(stalled.dropLast(allowed)) }
-    return stalled + all.filter { !$0.isStalled }.sorted { $0.age < $1.age }.dropLast(allowed)
+    if level == .strained { return sparingLast(allowed, of: stalled) }
+    return stalled + sparingLast(allowed, of: all.filter { !$0.isStalled }.sorted { $0.age < $1.age })
+  }
+
+  private static func sparingLast(_ bytes: Int, of backlogs: [Backlog]) -> [Backlog] {
+    var rest = backlogs
+    var room = bytes
+    while let last = rest.last, last.bytes <= room { room -= rest.removeLast().bytes }
+    return rest
   }
 }

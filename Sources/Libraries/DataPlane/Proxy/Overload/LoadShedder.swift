@@ -77,7 +77,7 @@ final class LoadShedder {
   }
 
   private func dropStalled() {
-    let allowed = worker.state.options.overload.backlogs(workers: worker.workerCount)
+    let allowed = worker.state.options.overload.bytesForBacklogs(workers: worker.workerCount)
     let surplus = Backlog.surplus(of: worker.clientConnections.flatMap(\.backlogs), allowed: allowed, at: worker.overload.level)
     guard !surplus.isEmpty else { return }
     for backlog in surplus { backlog.drop() }

@@ -22,7 +22,7 @@ public struct OverloadLimits: Sendable, Hashable {
   static let closePercent = 98
   /// While memory is short, backlogs may hold one part in so many of it. Below that they are not the cause.
   static let backlogShare: Int = 20
-  /// What a stream with a backlog holds at most: its window and its send buffer.
+  /// What a stream with a backlog counts for at least: the usual window and its send buffer.
   static let backlogBytes: Int = 320 << 10
   /// Such a stream has stalled when its receiver has taken nothing for so long, and for this share of the stream's last minute.
   static let stallTime: Duration = .seconds(1)
@@ -97,7 +97,7 @@ public struct OverloadLimits: Sendable, Hashable {
   var upstreamDescriptors: Int { descriptors + (files - descriptors) / 2 }
 
   /// The backlogs that each of so many workers keeps while memory is short.
-  func backlogs(workers: Int) -> Int { memoryBytes / Self.backlogShare / Self.backlogBytes / workers }
+  func bytesForBacklogs(workers: Int) -> Int { memoryBytes / Self.backlogShare / workers }
 
   /// Long bodies that wait for an authorizer or in a filter. On its way to a service, a body is there up to four times.
   var heldBodiesBytes: Int { memoryBytes / 8 }

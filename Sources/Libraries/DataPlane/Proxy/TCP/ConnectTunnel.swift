@@ -29,7 +29,9 @@ struct ConnectRequest {
       exchange.tunnel = stream
       end = stream
     }
-    TCPForwarding(end, from: exchange.caller, for: routeInput, worker: exchange.worker).open()
+    let forwarding = TCPForwarding(end, from: exchange.caller, for: routeInput, worker: exchange.worker)
+    exchange.tunnel?.forwarding = forwarding
+    forwarding.open()
   }
 
   private func tunnelRouteInput() -> TCPRouteInput? {
@@ -99,6 +101,7 @@ struct ConnectRequest {
 /// The client's side of a tunnel that is a stream of an HTTP/2 connection.
 final class TunnelEnd: TCPEnd {
   var observer: (any TCPEndObserver)?
+  fileprivate weak var forwarding: TCPForwarding?
   private let exchange: Exchange
   /// Nil once the stream is over: it may carry another request by then, and so may the exchange.
   private var client: (any Downstream)?
@@ -143,6 +146,13 @@ final class TunnelEnd: TCPEnd {
 
   func gone() {
     detach()
+    observer?.endReady(self)
+  }
+
+  /// A relay that waits for its server would not notice that the stream is gone, and would keep that socket's memory.
+  func dropForMemory() {
+    detach()
+    forwarding?.dropForMemory()
     observer?.endReady(self)
   }
 

@@ -80,13 +80,14 @@ extension TCPForwarding {
   }
 
   var backlogs: [Backlog] {
-    guard (server as? UpstreamTunnel)?.isPaused == true else { return [] }
-    let backlog = Backlog(standstill: now - lastMoved, age: now - began) { [self] in
-      flags.insert(.overloadManager)
-      termination = OverloadLimits.droppedDetails
-      close()
-    }
-    return [backlog]
+    guard let tunnel = server as? UpstreamTunnel, tunnel.isPaused else { return [] }
+    return [Backlog(standstill: now - lastMoved, age: now - began, heldBytes: tunnel.heldBytes, drop: dropForMemory)]
+  }
+
+  func dropForMemory() {
+    flags.insert(.overloadManager)
+    termination = OverloadLimits.droppedDetails
+    close()
   }
 
   func cancel(_ token: inout TimerToken) {

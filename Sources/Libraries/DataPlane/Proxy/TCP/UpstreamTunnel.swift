@@ -36,6 +36,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
     addressText = address.description
   }
 
+  var heldBytes: Int { upstream?.heldBytes ?? 0 }
   var localAddressText: String { upstream?.localAddressText ?? "" }
 
   /// Takes the place of a stream, which tells by `upstreamConnected` when it is there unless it `isReady`.

@@ -21,6 +21,8 @@ protocol Upstream: AnyObject {
   /// Stops reading until `resume`: the client takes bytes more slowly than they come.
   func pause()
   func resume()
+  /// Bytes of the response that have come within its window during a pause.
+  var heldBytes: Int { get }
   /// The exchange gives up; the observer hears nothing more of this try.
   func cancel()
 
