@@ -8,6 +8,8 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var streamsBeforeSettings: UInt32 = 100
   /// Bytes of body a peer may send on a stream before we took any of them. Bounds memory per stream.
   public var streamWindow: Int32 = 256 * 1024
+  /// The most bytes to which `WindowGrowth` widens that window. 2 MiB fill a line of 1 Gbit/s with a round trip of 8 ms.
+  var grownStreamWindow: Int32 = 0
   /// Bytes of body a peer may send on all streams together. Bounds memory per connection.
   public var connectionWindow: Int32 = 1024 * 1024
   /// The usual largest frame payload, bytes: the minimum of RFC 9113, so that no frame holds others up for long.
@@ -76,6 +78,7 @@ public struct HTTP2Limits: Hashable, Sendable {
     var limits = HTTP2Limits()
     limits.concurrentStreams = 1024
     limits.streamsBeforeSettings = 1024
+    limits.grownStreamWindow = 2 * 1024 * 1024
     limits.connectionWindow = 16 * 1024 * 1024
     // With the streams that are open by then, a node stays below the burst, whatever its clients cancel.
     limits.brokenStreams = 900

@@ -107,7 +107,7 @@ extension HTTP2Session {
     if padding > 0 { releaseConnectionWindow(padding) }
     guard let stream else { return }
     try require(!stream.state.hasEnded, else: .streamClosed)
-    let isWithinWindow = stream.state.window.take(head.length, of: streamWindowSize)
+    let isWithinWindow = stream.state.window.take(head.length, of: windowSize(of: stream))
     if stream.state.isSwallowing, !head.has(.endStream) { keepSwallowing(stream) }
     guard isListening(to: stream) else { return }
     guard stream.state.hasFinalHead else { return try refuse(stream, .protocolError, because: MessageError(.extraBytes)) }

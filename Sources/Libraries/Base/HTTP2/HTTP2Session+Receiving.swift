@@ -138,6 +138,7 @@ extension HTTP2Session {
     if head.has(.acknowledgement) {
       try require(head.length == 0, else: .frameSizeError)
       try require(!settingsAreAcknowledged)
+      roundTrip = now - (settingsSentAt ?? now)
       return settingsAreAcknowledged = true
     }
     try require(head.length % Setting.byteCount == 0, else: .frameSizeError)

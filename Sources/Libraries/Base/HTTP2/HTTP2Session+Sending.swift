@@ -10,9 +10,10 @@ extension HTTP2Session {
     failure == nil ? !queue.isEmpty || sendWindow > 0 && turns.count > 0 || !cutStreams.isEmpty : !lastGoAwayIsWritten
   }
 
-  /// Call it before each `send`, for `HTTP2Limits.limitsFlight` and `HTTP2Stream.movedAt`.
+  /// Call it before each `send`, for `WindowGrowth`, `HTTP2Limits.limitsFlight` and `HTTP2Stream.movedAt`.
   public func advance(to now: Instant) {
     self.now = now
+    if settingsSentAt == nil { settingsSentAt = now }
     probeFlight()
   }
 

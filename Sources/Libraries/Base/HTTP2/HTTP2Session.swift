@@ -55,6 +55,8 @@ public final class HTTP2Session {
   var peerGoAway: (lastStream: Int32, code: HTTP2Code)?
   var window: ReceiveWindow = .init()
   var settingsAreAcknowledged: Bool = false
+  /// From our settings to their acknowledgement.
+  var roundTrip: Duration = .zero
   var refusedStreams: Int = 0
   var brokenStreams: Int = 0
   var resets: FloodBudget
@@ -62,6 +64,7 @@ public final class HTTP2Session {
 
   // Sending.
   var queue: FrameQueue = .init()
+  var settingsSentAt: Instant?
   /// The streams whose last frame, or whose reset, is in `queue`. They stay open until it has left, so that a peer which does
   /// not read cannot make the queue grow.
   var ending: [(id: Int32, isReset: Bool)] = []
@@ -191,7 +194,11 @@ public final class HTTP2Session {
   var connectionWindowSize: Int { max(Int(limits.connectionWindow), ReceiveWindow.initialSize) }
 
   /// Until the peer has seen our settings, it may go by the protocol's default.
-  var streamWindowSize: Int { max(Int(limits.streamWindow), settingsAreAcknowledged ? 0 : ReceiveWindow.initialSize) }
+  func windowSize(of stream: HTTP2Stream) -> Int {
+    max(announcedWindowSize(of: stream), settingsAreAcknowledged ? 0 : ReceiveWindow.initialSize)
+  }
+
+  private func announcedWindowSize(of stream: HTTP2Stream) -> Int { Int(limits.streamWindow) * stream.state.growth.factor }
 
   func releaseConnectionWindow(_ count: Int) {
     if let increment = window.release(count, of: connectionWindowSize) { queue.add(windowUpdate: increment, stream: 0) }
@@ -200,17 +207,22 @@ public final class HTTP2Session {
   func releaseWindow(of stream: HTTP2Stream, _ count: Int) {
     // nginx has forgotten a stream once it has the response, and fails its next request at a frame of that stream.
     let isAnswered = role == .server && stream.state.sendEnds && stream.pending == 0 && !stream.isTunnel
+    let size = announcedWindowSize(of: stream)
     guard !stream.state.hasEnded, stream.state.resetCode == nil, !isAnswered,
-      let increment = stream.state.window.release(count, of: Int(limits.streamWindow))
+      let released = stream.state.window.release(count, of: size)
     else { return }
-    queue.add(windowUpdate: increment, stream: stream.id)
+    let factorMax = max(1, Int(limits.grownStreamWindow / max(1, limits.streamWindow)))
+    stream.state.growth.count(released, at: now, roundTrip: roundTrip, upTo: factorMax)
+    let increment = released + announcedWindowSize(of: stream) - size
+    if increment > 0 { queue.add(windowUpdate: increment, stream: stream.id) }
   }
 
   /// Lets a client go on with an unwanted body. One that has sent all of it gets no frame, for nginx's sake.
   func keepSwallowing(_ stream: HTTP2Stream) {
     stream.state.isSwallowing = true
     stream.state.movedAt = now
-    guard stream.state.resetCode == nil, let increment = stream.state.window.openIfSpent(of: streamWindowSize) else { return }
+    let size = windowSize(of: stream)
+    guard stream.state.resetCode == nil, let increment = stream.state.window.openIfSpent(of: size) else { return }
     queue.add(windowUpdate: increment, stream: stream.id)
   }
 

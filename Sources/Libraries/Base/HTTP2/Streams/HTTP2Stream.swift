@@ -31,6 +31,7 @@ public final class HTTP2Stream {
     /// The bytes that the body still lacks, if its length was announced.
     var bodyBytesLeft: UInt64?
     var window: ReceiveWindow = .init()
+    var growth: WindowGrowth = .init()
     /// Body bytes delivered and not yet consumed: the stream's window stays closed by them.
     var unconsumed: Int = 0
     /// Those of them that the connection's window stays closed by, too.
@@ -111,6 +112,7 @@ public final class HTTP2Stream {
   func advance(by count: Int, keepingUpTo limit: Int) {
     state.sendStart += count
     if pending == 0 {
+      // A bulk writer brings twice the limit at once, and the allocator rounds that up.
       sendBuffer.removeAll(keepingCapacity: sendBuffer.capacity < 3 * limit)
       state.sendStart = 0
     } else if state.sendStart >= limit, state.sendStart >= pending {
