@@ -26,7 +26,7 @@ ROUNDS, ROUND_SECONDS, TURN_SECONDS = 5, 4, 0.1
 # A version or mode that costs this many times its program's cheapest in a first round is measured no further.
 HOPELESS = 1.3
 # A timetable cannot be paused, and these others take longer than a turn.
-LEFT_OUT = ("open loop", "memory", "10 MB", "both ways")
+LEFT_OUT = ("open loop", "memory", "10 MB", "both ways", "2,000 connections")
 
 
 class Turns(Bench):
