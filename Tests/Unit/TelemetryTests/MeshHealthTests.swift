@@ -121,6 +121,15 @@ import Testing
     #expect(mesh.health.problems.map(\.text) == ["ratings@west has no healthy endpoint"])
   }
 
+  @Test(arguments: [UInt64(0), 10])
+  func `a service that is starting is a problem only while its calls fail`(failures: UInt64) {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 10, failures: failures, fault: CallFault(flags: .noHealthyUpstream, status: 503))
+    mesh.services[2].endpointsUp = 0
+    mesh.facts.youngServices = ["default/ratings"]
+    #expect(mesh.health.problems.map(\.code) == (failures == 0 ? [] : [.noEndpoint]))
+  }
+
   @Test func `a service whose last endpoint went is missed by its callers alone`() {
     var mesh = Mesh()
     mesh.call("reviews", "ratings", 10)

@@ -191,11 +191,12 @@ public struct MeshHealth: Sendable {
   private mutating func judgeEndpoints() {
     for (index, service) in graph.services.enumerated() where service.party.kind == .service && service.endpointsUp == 0 {
       let flow = service.flow
-      // A service without endpoints has not started yet, is drained or was removed. That matters only while its calls fail.
-      guard service.endpoints > 0 || isCalled(index) && flow.numbers.failures > 0 else { continue }
       let party = service.party
-      // A caller without endpoints is a client that nobody can call, and a short job ends before it listens.
-      if service.callers.isEmpty, !service.calls.isEmpty || facts.youngServices.contains(party.id) { continue }
+      // A service without endpoints is drained or was removed, and a young one is starting. That matters only while its calls fail.
+      let shouldServe = service.endpoints > 0 && !facts.youngServices.contains(party.id)
+      guard shouldServe || isCalled(index) && flow.numbers.failures > 0 else { continue }
+      // A caller without endpoints is a client that nobody can call.
+      if service.callers.isEmpty, !service.calls.isEmpty { continue }
       let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.change)
       let since = change.map { ", since revision \($0.revision)" } ?? ""
       let selector = facts.emptySelectors[party.id].map { ": its selector \($0) matches no workload" }
