@@ -122,13 +122,18 @@ public distributed actor ConfigActor: MeshActor {
       }
     }
     let decision = admission.decision
-    guard !change.isDryRun, decision.reply.isAccepted else { return .answered(decision.reply) }
+    guard decision.reply.isAccepted else { return .answered(decision.reply) }
     // A change without effect goes through the log as well: only that shows that no other holder has changed the objects
     // meanwhile.
     let entry = ObjectTransaction(
       puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
       id: TransactionID(high: change.id.high, low: change.id.low &+ UInt64(attempt)), epoch: role.epoch,
       author: change.author, auxiliary: admission.auxiliary)
+    if let limit = base.limit(passedBy: entry) { throw Self.error(passing: limit) }
+    guard !change.isDryRun else {
+      try ControlCommand.configuration(entry).checkedBytes()
+      return .answered(decision.reply)
+    }
     guard cluster.view.raft.state == .leader else {
       return try await commit(entry).map { .answered(decision.reply(at: $0.number)) } ?? .overtaken
     }
@@ -189,9 +194,13 @@ public distributed actor ConfigActor: MeshActor {
     case .applied(let revision), .unchanged(let revision): return revision
     case .conflict: return nil
     case .staleEpoch: throw notHolder()
-    case .limit(let limit): throw MeshError(.tooLarge, "the configuration would exceed the limit on \(limit.words)")
+    case .limit(let limit): throw Self.error(passing: limit)
     case .invalid(let reason): throw MeshError(.invalid, "the change contradicts the state: \(reason)")
     }
+  }
+
+  private static func error(passing limit: Outcome.Limit) -> MeshError {
+    MeshError(.tooLarge, "the configuration would exceed the limit on \(limit.words)")
   }
 
   private func decide(_ change: ConfigChange, on state: ControlState, reusing served: DecodedObjects?) -> ConfigurationDecision

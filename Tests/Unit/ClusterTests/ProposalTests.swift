@@ -109,6 +109,24 @@ final class ProposalTests {
     #expect(applied < settling && settling < first)
   }
 
+  @Test(arguments: costlySeeds(1, 2, 3, 4, 5, 6))
+  func `a command at or past its limits enters the log only if it decodes`(seed: UInt64) throws {
+    try lead()
+    var drawn = try DrawnCommands(seed: seed)
+    let commands = try drawn.oneOfEach()
+    let entries = commands.map { $0.encoded() }
+    let kinds = Set(entries.map { $0[1] })
+    #expect(throws: ByteError.malformed, "a kind is not drawn") { try ControlCommand(decoding: [1, UInt8(kinds.count)]) }
+    let (driver, told) = (driver, told)
+    for (command, entry) in zip(commands, entries) {
+      told.clear()
+      loop.post { driver.value.propose(command) { told.add((try? $0.get()) == nil ? "0 refused" : "0 done") } }
+      try eventually("the answer to a command of kind \(entry[1])") { !answers.isEmpty }
+      let decodes = (try? ControlCommand(decoding: entry)) != nil
+      try #require(decodes ? answers == ["0 done"] : told.all == ["0 refused"], "kind \(entry[1]): \(told.all)")
+    }
+  }
+
   @Test func `proposals at their places come to stand there`() throws {
     try lead()
     proposeInOneTurn([0, 1, 2])

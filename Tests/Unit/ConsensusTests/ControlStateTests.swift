@@ -194,6 +194,17 @@ struct ControlStateTests {
     #expect(throws: ControlStateError.gap(expected: LogIndex(4), found: LogIndex(5))) { try bench.state.apply(later) }
   }
 
+  @Test func `a committed command that is past a limit is refused, and the next one applies`() throws {
+    var bench = try ready()
+    let long = String(repeating: "a", count: ControlLimits.keyFieldBytesMax + 1)
+    let many = Array(repeating: "a", count: ControlLimits.changesMax + 1)
+    for command in [change(deletes: many, request: 1), change([long: "1"], request: 2), .freeAddresses([long], epoch: .zero)] {
+      #expect(try bench.apply(command) == .limit(.fieldBytes))
+    }
+    #expect(try bench.apply(change(["a": "1"], request: 3)) == .applied(revision: LogIndex(7)))
+    #expect(bench.state.objects.count == 1)
+  }
+
   @Test func `random bytes never trap as a command`() {
     var generator = SeededGenerator(seed: 6)
     let good = [

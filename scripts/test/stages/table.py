@@ -161,7 +161,7 @@ LONG = [
     ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
     Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("symbols", "symbols", "oldest_libraries"),
-    ring("upgrade", "upgrade", "preparations", "expose_upgrade", after=("earlier",)),
+    ring("upgrade", "upgrade", "preparations", "large_change", "expose_upgrade", after=("earlier",)),
     *(dataclasses.replace(stage, turn_minutes=TURN_MINUTES.get(stage.name, 6)) for stage in rotation.in_order_of(COMMIT, AS_TIME_ALLOWS)),
     # Alone: timers that fire while valgrind waits for the processor would be counted.
     shipped("counts", "scripts/test/in-own-network", "make", "-s", "--assume-old=load", "counts", "OPTIONS=--socket-calls",

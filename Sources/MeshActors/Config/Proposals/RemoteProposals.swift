@@ -25,8 +25,8 @@ public final class RemoteProposals: Sendable {
     { command, leader, deadline in
       try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
         let actor = try ConfigActor.on(leader, using: system)
-        if let person = Asker.current?() { return try await actor.propose(command.encoded(), for: person).decoded }
-        return try await actor.propose(command.encoded()).decoded
+        if let person = Asker.current?() { return try await actor.propose(command.checkedBytes(), for: person).decoded }
+        return try await actor.propose(command.checkedBytes()).decoded
       }
     }
   }

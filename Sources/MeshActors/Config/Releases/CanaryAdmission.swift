@@ -140,7 +140,6 @@ struct CanaryAdmission {
   }
 
   private mutating func conclude(isStrict: Bool) {
-    if auxiliary?.isWithinLimits == false { refuse("", "too many Canaries for one change", hint: "apply it in several parts") }
     guard !findings.isEmpty else { return }
     var reply = decision.reply
     reply.findings += findings

@@ -124,10 +124,12 @@ final class RaftDriver: TimerHandler, TurnHandler {
     guard proposals.count < ClusterLimits.proposalsWaitingMax else {
       return completion(.failure(MeshError(.overloaded, "too many changes wait for the voters")))
     }
+    let bytes: [UInt8]
+    do { bytes = try command.checkedBytes() } catch { return completion(.failure(error)) }
     let token = makeToken()
     proposals[token] = completion
     if gathered.isEmpty { loop.atEndOfTurn(self) }
-    gathered.append(Gathered(proposal: Proposal(token: token, command: command.encoded()), place: place))
+    gathered.append(Gathered(proposal: Proposal(token: token, command: bytes), place: place))
   }
 
   func turnEnded() {

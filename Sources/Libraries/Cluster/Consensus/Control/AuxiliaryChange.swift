@@ -36,7 +36,7 @@ public struct AuxiliaryChange: Hashable, Sendable {
     }
   }
 
-  /// Whether every node can decode it. An entry that cannot be decoded stops the node that meets it.
+  /// Whether the holder of the configuration role can decode it.
   public var isWithinLimits: Bool {
     let keys = puts.map(\.key) + deletes + preconditions.keys
     return max(puts.count, deletes.count, preconditions.count) <= ControlLimits.changesMax

@@ -3,7 +3,7 @@ import Primitives
 extension ControlCommand {
   private static let version: UInt8 = 1
 
-  /// The bytes of a log entry. Larger than `RaftLimits.commandBytesMax` is refused when it is proposed.
+  /// The bytes of a log entry, whether or not they are within the limits of the decoder.
   public func encoded() -> [UInt8] {
     var writer = ByteWriter(reserving: 256)
     writer.uint8(Self.version)

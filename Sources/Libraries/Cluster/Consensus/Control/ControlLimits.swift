@@ -1,4 +1,6 @@
 /// Bounds of what the control state keeps. A command that would pass one changes nothing and says so.
+///
+/// The bounds of the decoder are part of a command's format: a higher one takes a new kind of command, or the nodes would differ.
 public enum ControlLimits {
   /// Configuration objects in the control state (security: 10^5 small objects must not stop a cluster).
   public static let objectsMax = 50_000

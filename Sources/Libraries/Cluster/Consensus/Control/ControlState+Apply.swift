@@ -115,6 +115,11 @@ extension ControlState {
     return .applied(revision: index)
   }
 
+  /// The limit for which the log would refuse a change whose puts and deletes all have an effect.
+  public func limit(passedBy change: ObjectTransaction) -> Outcome.Limit? {
+    if case .limit(let limit)? = refusal(of: change, puts: change.puts, deletes: change.deletes) { limit } else { nil }
+  }
+
   private func refusal(of change: ObjectTransaction, puts: [ObjectPut], deletes: [RecordKey]) -> Outcome? {
     guard change.puts.count + change.deletes.count <= ControlLimits.changesMax else { return .limit(.changes) }
     let keys = change.puts.map(\.key) + change.deletes

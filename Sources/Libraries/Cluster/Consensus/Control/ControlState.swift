@@ -59,9 +59,11 @@ public struct ControlState: Sendable, Equatable {
     var result = AppliedEntry(position: entry.position, outcome: nil, touched: [])
     switch entry.payload {
     case .command(let bytes):
-      let command: ControlCommand
-      do { command = try ControlCommand(decoding: bytes) } catch { throw .undecodable(entry.position, error) }
-      result = perform(command, at: entry.position)
+      do { result = perform(try ControlCommand(decoding: bytes), at: entry.position) } catch {
+        // Leaders before 0.5.0 commit commands that are past a limit. No version can read those, so all refuse them alike.
+        guard error == .tooLong else { throw .undecodable(entry.position, error) }
+        result = AppliedEntry(position: entry.position, outcome: .limit(.fieldBytes), touched: [])
+      }
     case .configuration(let members): configuration = members
     case .noop: break
     }

@@ -34,7 +34,7 @@ public enum Outcome: Hashable, Sendable {
       case .objects: "the number of objects"
       case .objectBytes: "the size of one object"
       case .allBytes: "the size of all objects"
-      case .changes: "the number of objects in one change"
+      case .changes: "the number of objects in one change, which is \(ControlLimits.changesMax)"
       case .trustAnchors: "the number of CAs"
       case .nodes: "the number of nodes"
       case .addresses: "the number of service addresses"

@@ -1,0 +1,35 @@
+"""A change of more objects than the limit is refused, and a cluster in whose log 0.4.0 has left one heals by the upgrade."""
+
+import needs
+from mesh import eventually
+from objects import document
+from replaceable import ReplaceableMesh
+
+LAST_AFFECTED = "0ff18b92"
+RULES = [document("DestinationRule", f"r{number}", {"host": f"r{number}"}) for number in range(10_001)]
+LIMIT = "the number of objects in one change, which is 10000"
+
+
+def fill(mesh):
+    mesh.start()
+    mesh.apply(*RULES[:5000])
+    mesh.apply(*RULES[5000:])
+
+
+def test_it_is_refused_like_its_dry_run(mesh_node):
+    with ReplaceableMesh(mesh_node, nodes=1) as mesh:
+        fill(mesh)
+        for flags in (("--dry-run",), ()):
+            assert LIMIT in mesh.submit("delete", RULES, flags, check=False)
+        mesh.delete(*RULES[1:])
+        assert [rule["metadata"]["name"] for rule in mesh.json("get", "dr")["items"]] == ["r0"]
+
+
+def test_the_upgrade_heals_a_cluster_that_has_committed_one(mesh_node):
+    with ReplaceableMesh(needs.earlier_program(LAST_AFFECTED, mesh_node), nodes=1) as mesh:
+        fill(mesh)
+        mesh.attempt("delete", "dr", *(rule["metadata"]["name"] for rule in RULES))
+        eventually(lambda: "cannot be decoded" in mesh.log("n1", 1000), "the node is stuck", 120)
+        mesh.install("n1", mesh_node)
+        mesh.command("reload")
+        assert "r0 deleted" in mesh.delete(RULES[0])
