@@ -186,20 +186,26 @@ final class DemoCluster {
   /// The admin client of the first node that runs.
   var anyClient: AdminClient? { plan.nodes.first { isRunning($0.name.string) }.flatMap { client($0.name.string) } }
 
-  /// Three alive nodes, every role held by a live one, every workload healthy, one revision everywhere.
-  func isWhole() throws -> Bool {
-    for node in plan.nodes {
-      guard let client = client(node.name.string) else { return false }
-      let members = try client.call(AdminAPI.members, timeout: .seconds(2))
-      let roles = try client.call(AdminAPI.roles, timeout: .seconds(2))
-      let services = try client.call(AdminAPI.services, timeout: .seconds(2))
-      let status = try client.call(AdminAPI.status, timeout: .seconds(2))
-      let healthy = services.flatMap(\.endpoints).filter { $0.health == "healthy" }.count
-      guard members.filter({ $0.state == "alive" }).count == plan.nodes.count, roles.count == 3,
-        roles.allSatisfy({ $0.holder != nil && $0.holderState == "alive" }), healthy == plan.workloads.count, status.ready,
-        status.revision > 0, status.servedRevision == status.revision
-      else { return false }
+  /// Nil when all nodes are alive and ready, each role has a live holder and each workload is healthy, as every node sees it.
+  func whatIsMissing() -> String? {
+    if let child = children.first(where: { $0.processID == nil }) { return "\(child.name) does not run" }
+    for client in plan.nodes.compactMap({ client($0.name.string) }) {
+      do {
+        if let missing = try whatIsMissing(on: client) { return "\(client.node) \(missing)" }
+      } catch { return "\(client.node) does not answer" }
     }
-    return true
+    return nil
+  }
+
+  private func whatIsMissing(on client: AdminClient) throws -> String? {
+    let alive = try client.call(AdminAPI.members, timeout: .seconds(2)).count { $0.state == "alive" }
+    guard alive == plan.nodes.count else { return "sees \(alive) of \(plan.nodes.count) nodes alive" }
+    let held = try client.call(AdminAPI.roles, timeout: .seconds(2)).count { $0.holder != nil && $0.holderState == "alive" }
+    guard held == 3 else { return "sees \(held) of 3 roles on live nodes" }
+    let status = try client.call(AdminAPI.status, timeout: .seconds(2))
+    guard status.ready else { return "is not ready" }
+    guard status.revision > 0, status.servedRevision == status.revision else { return "does not serve the configuration yet" }
+    let healthy = try client.call(AdminAPI.services, timeout: .seconds(2)).flatMap(\.endpoints).count { $0.health == "healthy" }
+    return healthy == plan.workloads.count ? nil : "sees \(healthy) of \(plan.workloads.count) workloads healthy"
   }
 }

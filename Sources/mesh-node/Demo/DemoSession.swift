@@ -115,7 +115,7 @@ final class DemoSession {
       return page?.status == 200
     }
     if began.duration(to: .now) > Self.startTime { return gateways.contains(where: serves) }
-    let isWhole = demo.plan.startsNodes ? (try? demo.isWhole()) == true : areWorkloadsHealthy
+    let isWhole = demo.plan.startsNodes ? demo.whatIsMissing() == nil : areWorkloadsHealthy
     return isWhole && !gateways.isEmpty && gateways.allSatisfy(serves)
   }
 

@@ -142,8 +142,16 @@ final class Tour {
     return cookie
   }
 
+  /// Waits for the end of the process, or `restoreAll` could take it for running.
+  func kill(_ name: String) throws {
+    demo.killNow(name)
+    _ = try eventually(within: .seconds(30), "\(name) ends", { demo.isRunning(name) ? nil : true })
+  }
+
   func restoreAll() throws {
     for child in demo.children where child.process == nil { try demo.restart(child.name) }
-    _ = try eventually(within: .seconds(30), "all nodes and workloads are back", { try demo.isWhole() ? true : nil })
+    _ = try eventually(
+      within: .seconds(30), "all nodes and workloads are back", { demo.whatIsMissing() == nil ? true : nil },
+      describe: describeCluster)
   }
 }

@@ -6,7 +6,7 @@ extension Tour {
   func formCluster() throws {
     func isWhole() throws -> Bool? {
       try DemoGateway(asking: self.client()).move(to: demo.plan.gatewayPort)
-      return try demo.isWhole() && DemoGateway(asking: self.client()).port == demo.plan.gatewayPort ? true : nil
+      return try demo.whatIsMissing() == nil && DemoGateway(asking: self.client()).port == demo.plan.gatewayPort ? true : nil
     }
     _ = try eventually(within: .seconds(90), "the cluster is whole", isWhole, describe: describeCluster)
     let client = try client()
@@ -23,14 +23,15 @@ extension Tour {
   }
 
   func describeCluster() -> String {
-    demo.plan.nodes.map { node in
+    let nodes: [String] = demo.plan.nodes.map { node in
       guard let status: NodeStatus = try? demo.client(node.name.string)?.call(AdminAPI.status, timeout: .seconds(1)) else {
         return "\(node.name) does not answer"
       }
       return
         "\(node.name): \(status.members.alive) alive, leader \(status.consensus.leader ?? "none"), revision \(status.revision), "
         + (status.notes.isEmpty ? "ready" : status.notes.joined(separator: "; "))
-    }.joined(separator: " | ")
+    }
+    return ([demo.whatIsMissing()].compactMap { $0 } + nodes).joined(separator: " | ")
   }
 
   func openPages() throws {
@@ -131,7 +132,7 @@ extension Tour {
     defer { traffic.stop() }
     pause(.seconds(1))
     let killed = ContinuousClock.now
-    demo.killNow(victim)
+    try kill(victim)
     let after = try eventually(
       within: .seconds(10), "roles of \(victim) move", { try movedRoles(from: before, victim: victim) },
       describe: describeCluster)
@@ -189,7 +190,7 @@ extension Tour {
     defer { traffic.stop() }
     pause(.seconds(1))
     let killed = ContinuousClock.now
-    demo.killNow(victim.label)
+    try kill(victim.label)
     _ = try eventually(within: .seconds(10), "\(victim.label) is no longer an endpoint") {
       let services = try client().call(AdminAPI.services)
       let endpoints = services.first { $0.name == victim.service }?.endpoints ?? []

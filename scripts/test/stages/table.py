@@ -155,7 +155,7 @@ LONG = [
     in_turn(TURN),
     # It judges how long failures last, and makes load of its own.
     ring("chaos", "history", "chaos", lanes=2),
-    tour("release-tour", PROGRAM, "release"),
+    ring("release-tour", "tour", lanes=2),
     ring("capture"),
     ring("reload"),
     ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
