@@ -28,6 +28,7 @@ def pytest_addoption(parser):
     add("--whole", action="store_true", help="shop: also PostgreSQL, PHP, mosquitto, cron, podman, and every order of a reboot; stateful: also RabbitMQ and HAProxy; "
         "compose: also a second host and a reboot")
     add("--docker", type=int, choices=(26, 28), default=28, help="compose: Debian 13's Docker with Compose 2, or Debian testing's with Compose 5")
+    add("--newest-ansible", action="store_true", help="ansible: the newest ansible-core instead of Debian 12's")
     add("--large", type=int, default=10_000_000_000, metavar="BYTES", help="clients: the size of the large bodies")
     add("--calls", type=int, default=10_000, help="clients: the number of unary gRPC calls, a multiple of 20")
     add("--questions", type=int, default=2000, help="udp: the number of DNS questions")

@@ -39,12 +39,12 @@ class InstallHosts(contextlib.ExitStack):
             subprocess.check_output([ROOT / "scripts/package/rpm", self.folder / version])
         subprocess.run(f"ip link add hosts up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
 
-    def add(self, with_rpm: bool = False) -> Host:
-        """A host with rpm has firewalld running, as RHEL has."""
+    def add(self, with_rpm: bool = False, tools: str = "") -> Host:
+        """A host with rpm has firewalld running, as RHEL has. `tools` is a folder of this machine, for a host that runs no node."""
         disk = tempfile.mkdtemp(dir=self.folder)
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", disk], check=True)
         self.callback(subprocess.run, ["umount", disk], check=True)
-        host = Host(len(self.hosts) + 1, debian.swift_libraries(self.program), disk)
+        host = Host(len(self.hosts) + 1, tools or debian.swift_libraries(self.program), disk)
         host.image = self.image
         self.push(host.power)
         host.boot()

@@ -110,6 +110,14 @@ def conda_programs(*names: str) -> pathlib.Path:
     return conda_environment("-".join(names), *names) / "bin"
 
 
+def newest_ansible() -> str:
+    """A folder that has ansible-playbook in bin, with the newer Python that it needs."""
+    place = conda_environment("ansible", "python=3.13", "pip")
+    with namespaces.machine_network():
+        subprocess.run([RETRY, place / "bin/pip", "install", "--quiet", "--upgrade", "ansible-core"], check=True)
+    return str(place)
+
+
 def earlier_program(source: str, present: str) -> str:
     try:
         return earlier.program_of(source, present)

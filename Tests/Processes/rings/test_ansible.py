@@ -7,6 +7,7 @@ import concurrent.futures
 import json
 import re
 
+import needs
 import pytest
 from install_hosts import InstallHosts
 from mesh import eventually
@@ -28,9 +29,13 @@ mesh:
 
 
 @pytest.fixture(scope="module")
-def lab(mesh_node, debian_image, own_host):
+def lab(mesh_node, debian_image, own_host, pytestconfig):
+    newest = needs.newest_ansible() if pytestconfig.option.newest_ansible else ""
     with InstallHosts(mesh_node) as lab:
-        *hosts, control = (lab.add(with_rpm=number == 3) for number in range(1, 6))
+        hosts = [lab.add(with_rpm=number == 3) for number in range(1, 5)]
+        control = lab.add(tools=newest)
+        if newest:
+            control.run(f"ln -sf {newest}/bin/ansible-playbook /usr/bin")
         key = control.run("ssh-keygen -q -N '' -t ed25519 -f /root/.ssh/id_ed25519; cat /root/.ssh/id_ed25519.pub").stdout
         control.write("/root/.ssh/config", "StrictHostKeyChecking accept-new\nServerAliveInterval 20\n")
         for host in hosts:

@@ -29,6 +29,7 @@ class Group:
 # Each takes about six minutes or less. The two that build on another Debian take twice as long.
 GROUPS: tuple[Group, ...] = (
     Group("ansible", ("ansible",), lanes=2),
+    Group("ansible-newest", ("ansible",), ("--newest-ansible",), lanes=2),
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),
     Group("clients", ("clients", "shared_limit"), ("--large=500000000", "--calls=1000"), lanes=2, modules=("grpc", "websockets"),
           tools=("unpacked-nginx", "wrk")),

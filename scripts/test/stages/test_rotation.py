@@ -24,8 +24,9 @@ def test_every_ring_is_in_the_table_or_in_the_rotation():
     assert set(RINGS) == set(ROTATED).union(*map(rings_of, table.STAGES))
 
 
-def test_no_ring_and_no_name_is_in_two_groups():
-    assert len(set(ROTATED)) == len(ROTATED) and len({group.name for group in GROUPS}) == len(GROUPS)
+def test_no_run_and_no_name_is_in_two_groups():
+    runs = [(ring, group.options) for group in GROUPS for ring in group.rings]
+    assert len(set(runs)) == len(runs) and len({group.name for group in GROUPS}) == len(GROUPS)
 
 
 @pytest.mark.parametrize("group", GROUPS, ids=lambda group: group.name)

@@ -21,4 +21,4 @@
     msg: >-
       The node in /etc/mesh/cluster.json of {{ inventory_hostname }} differs from the inventory. {{ differences.split() | join(' ') }}
       Correct the host's mesh_node variables, or edit that file and restart the node.
-  when: differences | trim | length > 0
+  when: differences | default('', true) | trim | length > 0

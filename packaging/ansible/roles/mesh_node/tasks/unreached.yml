@@ -8,4 +8,5 @@
     msg: "Run the playbook again when all hosts can be reached. {{ unreached | trim }}"
   when:
     - inventory_hostname == ansible_play_hosts_all | last
-    - unreached | trim | length > 0
+    # From Ansible 2.19 on, a template without output is none.
+    - unreached | default('', true) | trim | length > 0
