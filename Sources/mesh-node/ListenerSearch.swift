@@ -1,6 +1,7 @@
 import Admin
 import Glibc
 import Networking
+import Primitives
 
 /// Finds out where an application listens whose first health checks fail.
 struct ListenerSearch {

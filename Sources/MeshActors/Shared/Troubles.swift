@@ -1,3 +1,5 @@
+import Primitives
+
 /// Failures of attempts that repeat, by their subject. Each cause is said once, and only when it lasts.
 struct Troubles {
   private struct Trouble {

@@ -5,6 +5,7 @@ import HTTPCodec
 import HTTPServer
 import KubernetesAPI
 import Networking
+import Primitives
 import Telemetry
 
 /// The port of a node's Kubernetes API. Until it is opened there is no socket, thread or task.

@@ -1,5 +1,6 @@
 import Admin
 import Controllers
+import Primitives
 import Problems
 import Telemetry
 

@@ -5,6 +5,7 @@ import Glibc
 import MeshObjects
 import Networking
 import Nodes
+import Primitives
 
 /// Asks systemd, /proc, the container engines and the node what runs on this host.
 struct HostSurveyor {

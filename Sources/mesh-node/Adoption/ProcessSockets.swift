@@ -1,6 +1,7 @@
 import Cluster
 import Glibc
 import Networking
+import Primitives
 
 /// A process of this host with the TCP and UDP sockets that it has in the host's network.
 struct ProcessSockets {

@@ -2,6 +2,7 @@ import Admin
 import Capture
 import MeshObjects
 import Networking
+import Primitives
 
 /// The calls of the last minutes that depend on workloads which are about to be detached.
 struct BrokenCalls {

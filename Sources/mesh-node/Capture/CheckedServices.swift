@@ -1,5 +1,6 @@
 import Admin
 import Capture
+import Primitives
 
 /// The services of `--service-check` that workloads belong to which are about to be detached.
 struct CheckedServices {

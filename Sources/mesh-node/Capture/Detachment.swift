@@ -1,5 +1,6 @@
 import Admin
 import Capture
+import Primitives
 
 /// `detach`
 struct Detachment {

@@ -1,4 +1,5 @@
 import Capture
+import Primitives
 
 /// Writes and removes the files that make a systemd unit a workload.
 extension AttachedUnit {

@@ -1,6 +1,7 @@
 import Admin
 import Capture
 import Glibc
+import Primitives
 import Problems
 
 /// Compares the attached containers of this host with their workloads. It also finds what a follower that does not run cannot report.

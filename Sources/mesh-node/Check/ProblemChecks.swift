@@ -1,5 +1,6 @@
 import Admin
 import Networking
+import Primitives
 import Problems
 
 /// The problems that the node and the mesh know of, as lines of `check`.

@@ -1,5 +1,6 @@
 import Cluster
 import Glibc
+import Primitives
 
 /// An upgrade reloads the node, but not the units that hold its attachments.
 enum ReplacedProgramCheck {

@@ -1,5 +1,6 @@
 import Admin
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 extension Command {

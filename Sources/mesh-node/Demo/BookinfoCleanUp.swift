@@ -1,6 +1,7 @@
 import Admin
 import BookinfoConfiguration
 import MeshObjects
+import Primitives
 
 /// The command that deletes what `demo --bookinfo` leaves in a cluster, and none of the user's own objects.
 struct BookinfoCleanUp {

@@ -1,6 +1,7 @@
 import Capture
 import Cluster
 import Nodes
+import Primitives
 
 /// Drop-ins that keep a reboot or a package's script from starting the node and the attached units during maintenance.
 enum MaintenanceHold {

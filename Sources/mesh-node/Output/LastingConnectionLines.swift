@@ -1,4 +1,5 @@
 import Admin
+import Primitives
 
 /// For `status`: what keeps connections open, or ports closed, besides the workloads.
 func lastingConnectionLines(_ status: NodeStatus) -> [String] {

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// A `MigrationVerdict` for people: the counts by kind, the causes by frequency, and the steps that the verdict takes for granted.
 struct MigrationSummary {

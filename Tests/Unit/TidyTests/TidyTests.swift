@@ -271,6 +271,14 @@ import Testing
     }
   }
 
+  @Test func `a file that sorts sees the shared sort`() {
+    let targets = Set(Self.fences.filter { $0.mayImport.contains("Primitives") }.map(\.target))
+    for file in SourceTree.files where file.path.hasPrefix("Sources/") && targets.contains(file.target) {
+      guard [".sort(", ".sort {", ".sorted(", ".sorted {"].contains(where: file.has) else { continue }
+      #expect(file.has("import Primitives"), "without it, the optimiser makes a copy of the standard library's sort")
+    }
+  }
+
   // MARK: Size
 
   static let linesMax = 450

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Finds the services that have run since before they were detached: a service leaves the mesh's slice only when it stops.
 public enum DetachedUnits {
   public static var running: [String] {

@@ -1,4 +1,5 @@
 import Networking
+import Primitives
 
 /// The connections from other hosts that a rule is about: those to some ports, or to any port at which certain sockets listen.
 struct InboundScope: Hashable, Sendable {

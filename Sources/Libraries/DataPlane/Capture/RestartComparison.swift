@@ -1,4 +1,5 @@
 import Networking
+import Primitives
 
 /// Compares where a unit listens after its restart with where it listened before.
 public struct RestartComparison: Sendable {

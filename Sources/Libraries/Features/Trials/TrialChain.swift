@@ -1,4 +1,5 @@
 import Inspection
+import Primitives
 import Telemetry
 
 /// Compares the calls before and behind those that a change concerns with their own past, on whatever node they are made.

@@ -1,4 +1,5 @@
 import Inspection
+import Primitives
 import Telemetry
 
 /// Compares each pair's calls on the trial nodes with those of the other nodes, or with their own past. As in a release, a `Judge`

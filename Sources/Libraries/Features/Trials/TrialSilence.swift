@@ -1,4 +1,5 @@
 import Inspection
+import Primitives
 
 /// Finds calls that vanish on the trial nodes. A refused connection or a failed TLS handshake is no request, so it fails none.
 struct TrialSilence: Sendable {

@@ -1,5 +1,6 @@
 import Consensus
 import MeshObjects
+import Primitives
 
 extension ConfigurationDecision {
   private struct Usage {

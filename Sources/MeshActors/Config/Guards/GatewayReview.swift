@@ -3,6 +3,7 @@ import Consensus
 import Inspection
 import MeshCompiler
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Tells what a change does at the gateways, by the dry run that `expose` goes by too.

@@ -1,6 +1,7 @@
 import Consensus
 import MeshObjects
 import Networking
+import Primitives
 import SnapshotModel
 
 /// Stands between the stored objects and the compiler, and closes each use of the host that this node's cluster file does not

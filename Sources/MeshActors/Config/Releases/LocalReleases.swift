@@ -2,6 +2,7 @@ import Consensus
 import Inspection
 import MeshCompiler
 import MeshObjects
+import Primitives
 import SnapshotModel
 import Synchronization
 import Telemetry

@@ -1,5 +1,6 @@
 import Consensus
 import MeshObjects
+import Primitives
 import Proxy
 import SnapshotModel
 

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Remembers the services whose last workload on this node has gone. Callers that know only its address go on calling that.

@@ -2,6 +2,7 @@ import Admin
 import Capture
 import Glibc
 import Networking
+import Primitives
 
 /// Installs and removes the unit that follows containers.
 extension AttachedContainers {

@@ -3,6 +3,7 @@ import Capture
 import FoundationEssentials
 import Glibc
 import Networking
+import Primitives
 import Problems
 
 /// Keeps one `mesh-node attach --pid` running for each selected container, and tells it what the engine knows.

@@ -1,6 +1,7 @@
 import Admin
 import Capture
 import Networking
+import Primitives
 import SnapshotModel
 
 /// What an attachment of containers is to do, with the defaults that the engine's containers give.

@@ -1,5 +1,6 @@
 import Capture
 import Networking
+import Primitives
 import Problems
 
 /// What can be wrong with the running containers of an attachment. The follower reports it to the node, and `check` looks itself.

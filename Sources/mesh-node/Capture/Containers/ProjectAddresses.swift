@@ -1,5 +1,6 @@
 import Admin
 import Capture
+import Primitives
 
 /// The virtual addresses of a project's services. What is not TCP has to be led from those to a container.
 struct ProjectAddresses {

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Gives each workload the patches of its HTTP filters and routes, with the names in them resolved.

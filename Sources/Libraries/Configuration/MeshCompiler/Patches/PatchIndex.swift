@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// The patches of all EnvoyFilters, in the order in which Istio applies them: by priority, the root namespace first, then by age.

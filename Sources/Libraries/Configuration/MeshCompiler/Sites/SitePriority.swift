@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Orders the endpoints of a service that spans sites: this site while it has a healthy one, then the others, the nearest first.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// One object as an analyzer sees it: of any kind, valid or not.
 final class AnalyzedResource {
   let kind: String

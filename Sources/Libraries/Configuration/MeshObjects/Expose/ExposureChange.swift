@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// What a run of `expose` writes and deletes, and what it may take from its hosts.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The GatewayClasses and IngressClasses of other controllers whose Gateways and Ingresses the mesh serves.
 ///
 /// They stand in a ConfigMap of their own: nodes of earlier versions could not read a MeshConfig with a field for them.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// A Gateway whose ports no live node opens. Its clients reach no proxy, so no failed call shows it.
 public struct ClosedGateway: Sendable, Hashable {
   public struct Place: Sendable {

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// `gateway add --for` copies a Gateway's labels once. This names the copies that a change outdates, since policies select by them.

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Tells the objects that may bear on gateways from the rest, so that a dry run need not compile the whole mesh.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Finds the gateway workload that Istio's Gateway was written for, so that `apply` can print the command that adds it.
 enum MissingGateway {
   /// - Parameter key: of the Gateway.

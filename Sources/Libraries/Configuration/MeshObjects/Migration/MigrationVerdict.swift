@@ -1,3 +1,5 @@
+import Primitives
+
 /// What would become of each object of some files here, for somebody who comes from Istio.
 public struct MigrationVerdict: Encodable, Sendable {
   public enum Outcome: String, Encodable, Sendable, CaseIterable {

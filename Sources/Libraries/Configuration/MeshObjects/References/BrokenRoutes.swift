@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Warns of stored routes from which a change takes a destination, as a narrower `exportTo` or `discoverySelectors` do.

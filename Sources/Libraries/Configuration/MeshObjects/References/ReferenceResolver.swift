@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Decides whether the hosts, ports, subsets, delegates and gateways that a route names exist for the clients that follow it.

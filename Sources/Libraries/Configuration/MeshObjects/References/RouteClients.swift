@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Finds the workloads that follow a route. They decide what its destinations mean, and the route's own namespace does not.

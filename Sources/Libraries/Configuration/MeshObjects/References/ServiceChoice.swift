@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// What an object or a registration says of a host, as far as it matters when several define that host.

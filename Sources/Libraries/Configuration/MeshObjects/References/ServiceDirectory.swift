@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// The hosts, ports and subsets of a configuration as the clients of each namespace see them.

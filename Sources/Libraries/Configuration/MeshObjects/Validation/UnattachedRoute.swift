@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Finds the Gateways that a route names and whose listeners do not take it. Otherwise only the route's `status` would say so.

@@ -1,3 +1,5 @@
+import Primitives
+
 extension ExtensionFilter: PatchSettings {}
 extension LocalRateLimit: PatchSettings {}
 extension RateLimitPolicy: PatchSettings {}

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The BackendTrafficPolicies of one gateway listener, by what they are attached to.
 public final class ResponsePolicyTable: Sendable {
   /// An HTTPRoute, GRPCRoute or VirtualService, or one of its rules.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Plans the adoption of Compose projects, each as a whole and in a namespace of its own.
 struct ProjectAdoption {
   typealias Program = HostSurvey.Program

@@ -1,4 +1,5 @@
 import Networking
+import Primitives
 
 /// The rules of `--fail-closed` for containers. They have no owner, and so hold while no process of the mesh runs.
 ///

@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// A container as Docker's Engine API describes it.
 public struct EngineContainer: Sendable, Codable {

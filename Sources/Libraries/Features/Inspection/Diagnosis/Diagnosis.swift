@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// Finds the smallest things that explain the bad calls of a mesh: a replica, a version, a route, a caller, a node, a link, or the

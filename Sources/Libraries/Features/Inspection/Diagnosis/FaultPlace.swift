@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// A part of the calls to a service: those of some replicas, of a version, on a route, and so on.

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Compares who can reach each host and path before and after a change. `expose` and `apply` both go by it.

@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// Finds the calls without an identity that were made before their callers joined the mesh. Servers are adopted first, so their

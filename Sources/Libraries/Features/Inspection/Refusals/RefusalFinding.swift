@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// The calls to one service that the mesh has refused for one reason in the last minute.

@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// A node's refusals of the last 15 minutes. Times are milliseconds of one clock.

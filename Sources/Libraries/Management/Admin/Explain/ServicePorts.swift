@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// The ports of the service that a host of `explain` means, for a request that names none of them.

@@ -4,6 +4,7 @@ import Inspection
 import MeshActors
 import MeshCompiler
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 public struct GatewayPreviewRequest: Codable, Sendable {

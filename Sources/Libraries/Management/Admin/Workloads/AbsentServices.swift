@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Primitives
 import SnapshotModel
 
 /// A service whose workloads have all gone, and whose name still resolves.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Finds the gaps of guards in one state of the configuration and the registry.
 public final class GuardCoverage {
   /// The kinds whose objects can have gaps.

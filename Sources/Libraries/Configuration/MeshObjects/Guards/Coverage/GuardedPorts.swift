@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// A port whose traffic a guard selects.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The AuthorizationPolicies that `policy lift` may not simply delete. Gateways face the internet, and the way back does not
 /// need them open.
 public struct LiftObstacles: Codable, Hashable, Sendable {

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Finds port numbers in a policy that are the Service's, where the policy sees only the port that the workload listens on.
 struct ServicePortValues {
   private let key: ObjectKey

@@ -1,4 +1,5 @@
 import HTTPCodec
+import Primitives
 import SnapshotModel
 import Synchronization
 import Traffic

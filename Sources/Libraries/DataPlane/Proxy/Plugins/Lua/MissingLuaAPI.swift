@@ -1,3 +1,4 @@
+import Primitives
 import Telemetry
 
 /// The things that a script uses and does not get here. One that stops at such a name would have run on in Envoy, perhaps to a refusal.
