@@ -90,6 +90,8 @@ struct ClusterProblems: NodeComponent {
   }
 
   private func ofCredentials(_ view: ClusterView) async -> [Problem] {
+    // A node that is shut out may have learnt that the secret was replaced, and is meant to lack the new one.
+    guard view.exclusion == nil else { return [] }
     let cluster = node.cluster
     var problems = await (node.gateways.notes + node.borrowedSecrets.notes).map { Problem(.credentialsMissing, $0) }
     if !cluster.secrets.isShared, !cluster.isWorker {
