@@ -19,7 +19,7 @@ export PATH := $(CURDIR)/.build/tools/bin:$(PATH)
 .DEFAULT_GOAL := help
 
 help:
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-$(if $(ALL),17,8)s %s\n", $$1, $$2}' $(if $(ALL),$(MAKEFILE_LIST),Makefile)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-$(if $(ALL),17,13)s %s\n", $$1, $$2}' $(if $(ALL),$(MAKEFILE_LIST),Makefile)
 	$(if $(ALL),,@printf '\nmake help ALL=1 also lists the long tests and the benchmarks.\n')
 
 demo: $(if $(wildcard $(RELEASE)/mesh-node),build,build-demo) ## run three nodes and Bookinfo: CAPTURE=1, OPTIONS="--port 8081"
@@ -27,9 +27,8 @@ demo: $(if $(wildcard $(RELEASE)/mesh-node),build,build-demo) ## run three nodes
 	.build/bin/mesh-node demo $(if $(CAPTURE),--capture) $(OPTIONS)
 
 build: libraries ## build the optimised programs into .build/release
-	$(call say,building (release))
+	$(call say,building with optimisation: about half an hour on two slow cores)
 	$(compile) -c release --static-swift-stdlib --product mesh-node
-	$(compile) -c release --static-swift-stdlib --product BookinfoDemo
 	@ln -sfn release .build/bin
 
 test: libraries ## lint, the Swift suites and the tour; or some stages: STAGES=tour
@@ -44,13 +43,14 @@ unit: libraries ## build and run one Swift suite: T=Target [CASE=words]
 
 ci: export MESH_STRICT := 1
 ci: export MESH_ALL_SEEDS := 1
-ci: libraries ## make test, and then the long stages (root): TURN=group, MINUTES=n
-	$(stages) --ci $(if $(MINUTES),--minutes $(MINUTES)) $(STAGES)
+ci: libraries ## make test, and then the long stages (root): TURN=group or TURN=all
+	$(stages) --ci $(STAGES)
 
 lint: ## check the format of the sources, and the scripts for mistakes
 	$(call say,checking the scripts)
 	@scripts/install/tools shellcheck ruff eslint
-	$(call where_there,shellcheck) .ci/run $$(find scripts -type f -perm -u+x) packaging/scripts/* packaging/ansible/roles/mesh_node/files/*
+	$(call where_there,shellcheck) .ci/run $$(find scripts -type f -perm -u+x) packaging/demo-in-container packaging/scripts/* \
+	  packaging/ansible/roles/mesh_node/files/*
 	$(call where_there,ruff) check --quiet
 	$(call where_there,eslint) --format unix Sources/Libraries/Management/Dashboard/Page
 	$(call say,checking the format)
@@ -64,6 +64,11 @@ format: ## format all sources
 package: build ## build the deb, the RPM and a tarball into .build/package
 	scripts/package/release $(RELEASE)/mesh-node .build/package
 
+trial-package: export MESH_STANDALONE := 1
+trial-package: libraries ## the same of the demo's unoptimised program, for a first trial
+	@$(compile_unoptimised) --product mesh-node
+	scripts/package/release $(UNOPTIMISED)/mesh-node .build/package
+
 clean: ## remove what was built; data and logs of the demo stay in .mesh
 	rm -rf .build
 
@@ -76,7 +81,10 @@ build-demo: programs
 programs: libraries
 	$(call say,building without optimisation: a few minutes the first time)
 	@$(compile_unoptimised) --product mesh-node
-	@$(compile_unoptimised) --product BookinfoDemo
+
+suites:
+	$(call say,building the programs and the suites of Tests/Unit without optimisation)
+	@MESH_SUITES="mesh-node $(notdir $(wildcard Tests/Unit/*Tests))" $(compile_unoptimised) --build-tests
 
 debug:
 	$(call say,building the programs and all tests without optimisation)

@@ -25,9 +25,25 @@ let strict: [SwiftSetting] =
   + release(["-Xfrontend", "-function-sections"])
 /// Flags of the optimised build.
 func release(_ flags: [String]) -> [SwiftSetting] { isUnoptimised ? [] : [.unsafeFlags(flags, .when(configuration: .release))] }
-/// Code that runs once for each change, not once for each request: small, because what is mapped of the program is most
-/// of an idle node's memory. The two passes for tight loops would take an eighth of the optimiser's time.
-let small = release(["-Osize"] + ["loop-invariant-code-motion", "bcopts"].flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] })
+/// What is mapped of the program is most of an idle node's memory. The two passes for tight loops would take an eighth of the
+/// optimiser's time.
+let small = release(["-Osize", "-Xllvm", "-sil-disable-pass=loop-invariant-code-motion,bcopts"])
+/// With an LLVM module for each file, a quarter of the functions are copies of the compiler's own helpers.
+let oneModule: [SwiftSetting] = release(["-Xfrontend", "-enable-single-module-llvm-emission"])
+/// Code that loops over all objects, members or calls. It needs specialised generics, but spends its time in the runtime, so the
+/// passes that polish large functions gain little.
+let perChange: [SwiftSetting] =
+  small + oneModule
+  + release(
+    [
+      "-sil-inline-overall-caller-block-limit=40",
+      "-sil-disable-pass=arc-sequence-opts,release-hoisting,late-release-hoisting,retain-sinking,destroy-hoisting",
+      "-sil-disable-pass=early-redundant-load-elimination,dead-store-elimination,jumpthread-simplify-cfg,early-codemotion",
+      "-enable-misched=false", "-enable-gvn-memdep=false",
+    ].flatMap { ["-Xllvm", $0] })
+/// Code that runs once for a command gets only LLVM's optimiser, which takes a third of the time. Its generic code is several times
+/// slower, so a loop over bytes belongs into a target below.
+let perCommand: [SwiftSetting] = perChange + release(["-Xfrontend", "-disable-sil-perf-optzns"])
 /// A variable then keeps its object only until its last use, which spares retains. Only for targets in which the moment of a release
 /// cannot be observed: they have no `deinit` and no weak reference.
 let earlyReleases: [SwiftSetting] = release(["-Xfrontend", "-enable-lexical-lifetimes=false"])
@@ -42,6 +58,10 @@ let compact: [LinkerSetting] = [
       + (["--icf=all", "--exclude-libs=ALL", "--no-export-dynamic"] + functionOrder).flatMap { ["-Xlinker", $0] },
     .when(configuration: .release))
 ]
+/// `make trial-package` links Swift's libraries into the demo's programs. `--static-swift-stdlib` would compile everything again.
+let standalone: [LinkerSetting] =
+  Context.environment["MESH_STANDALONE"] == nil
+  ? [] : [.unsafeFlags(["-static-stdlib"]), .linkedLibrary("_FoundationCollections"), .linkedLibrary("_FoundationCShims")]
 /// Deliberate faults that the simulation has to catch (`make mutations`).
 let mutations: [SwiftSetting] = Context.environment["MESH_MUTATIONS"] == nil ? [] : [.define("MUTATIONS")]
 /// Pure targets hold no pointer, socket or clock.
@@ -90,7 +110,7 @@ let base = group(
   "Sources/Libraries/Base",
   [
     .target(name: "Primitives", swiftSettings: pure),
-    .target(name: "Problems", swiftSettings: pure + small),
+    .target(name: "Problems", swiftSettings: pure + perChange),
     .target(name: "Protobuf", swiftSettings: pure),
     .target(name: "Telemetry", dependencies: ["Primitives", "Protobuf"], swiftSettings: pure),
     .target(name: "HTTPCodec", dependencies: ["Primitives"], swiftSettings: pure + earlyReleases),
@@ -102,7 +122,7 @@ let base = group(
       name: "HTTPServer", dependencies: ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
       swiftSettings: strict + small),
     .target(
-      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + small),
+      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + perChange),
   ])
 
 let transport: Target = .target(name: "Transport", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict)
@@ -110,11 +130,11 @@ let transport: Target = .target(name: "Transport", dependencies: ["Primitives", 
 let cluster = group(
   "Sources/Libraries/Cluster",
   [
-    .target(name: "Membership", dependencies: ["Primitives"], swiftSettings: pure + small),
-    .target(name: "Consensus", dependencies: ["Primitives"], swiftSettings: pure + small),
+    .target(name: "Membership", dependencies: ["Primitives"], swiftSettings: pure + perChange),
+    .target(name: "Consensus", dependencies: ["Primitives"], swiftSettings: pure + perChange),
     .target(
       name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite"],
-      swiftSettings: strict + small),
+      swiftSettings: strict + perChange),
   ])
 
 let configuration = group(
@@ -122,10 +142,11 @@ let configuration = group(
   [
     .target(name: "SnapshotModel", dependencies: ["Primitives", "Telemetry", "CRE2"], swiftSettings: strict),
     .target(
-      name: "MeshObjects", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "CYAML"], swiftSettings: strict + small),
+      name: "MeshObjects", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "CYAML"],
+      swiftSettings: strict + perChange),
     .target(
       name: "MeshCompiler", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"],
-      swiftSettings: strict + small),
+      swiftSettings: strict + perChange),
   ])
 
 let dataPlane = group(
@@ -134,7 +155,7 @@ let dataPlane = group(
     .target(
       name: "Traffic", dependencies: ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE"],
       swiftSettings: pure),
-    .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + small),
+    .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + perChange),
     .target(
       name: "Proxy",
       dependencies: [
@@ -147,12 +168,13 @@ let dataPlane = group(
 let features = group(
   "Sources/Libraries/Features",
   [
-    .target(name: "ACME", dependencies: ["Primitives"], swiftSettings: pure + small),
+    .target(name: "ACME", dependencies: ["Primitives"], swiftSettings: pure + perCommand),
     .target(
       name: "Inspection", dependencies: ["Primitives", "Problems", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
-      swiftSettings: pure + small),
-    .target(name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + small),
-    .target(name: "Sites", dependencies: ["Primitives", "SnapshotModel"], swiftSettings: pure + small),
+      swiftSettings: pure + perChange),
+    .target(
+      name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + perCommand),
+    .target(name: "Sites", dependencies: ["Primitives", "SnapshotModel"], swiftSettings: pure + perChange),
     .target(
       name: "Border", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "SnapshotModel", "Sites", "Networking"],
       swiftSettings: strict + small),
@@ -164,7 +186,7 @@ let actors: Target = .target(
     "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
     "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
     "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME", "Sites", "Border", "Problems",
-  ], swiftSettings: strict + small)
+  ], swiftSettings: strict + perChange)
 
 let management = group(
   "Sources/Libraries/Management",
@@ -176,13 +198,13 @@ let management = group(
         "MeshCompiler",
         "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Trials",
         "ACME", "WebAssembly", "Sites", "Border", "MeshActors",
-      ], swiftSettings: strict + small),
+      ], swiftSettings: strict + perCommand),
     .target(
       name: "EnvoyAPI",
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Inspection", "Networking", "HTTPServer",
         "Cluster", "MeshActors",
-      ], swiftSettings: strict + small),
+      ], swiftSettings: strict + perChange),
     .target(name: "CDashboard", path: "Dashboard/Embedded"),
     .target(name: "Dashboard", dependencies: ["CDashboard"], exclude: ["Embedded", "Page"], swiftSettings: strict),
     .target(
@@ -190,14 +212,14 @@ let management = group(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors",
-      ], swiftSettings: strict + small),
+      ], swiftSettings: strict + perChange),
     .target(
       name: "Admin",
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials", "Sites", "Problems", "Controllers", "HTTPClient",
-      ], swiftSettings: strict + small),
+      ], swiftSettings: strict + perCommand),
   ])
 
 let programs = group(
@@ -209,7 +231,7 @@ let programs = group(
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "Proxy", "MeshActors", "CLinux",
         "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials", "Inspection", "Sites", "Problems", "Controllers",
-      ], swiftSettings: strict + small),
+      ], swiftSettings: strict + perCommand),
     .target(
       name: "BookinfoConfiguration", path: "BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
       swiftSettings: strict),
@@ -218,17 +240,20 @@ let programs = group(
       dependencies: [
         "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
         "CLinux", "Capture", "SnapshotModel", "EnvoyAPI", "Sites", "Problems", "COlderGlibc",
+        // The demo starts it, so `swift run` has to build it. It is not linked in.
+        "BookinfoDemo",
       ],
-      exclude: ["function-order.txt"], swiftSettings: strict + small, linkerSettings: isUnoptimised ? [] : compact),
+      exclude: ["function-order.txt"], swiftSettings: strict + perCommand, linkerSettings: isUnoptimised ? standalone : compact),
     .executableTarget(
       name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "COlderGlibc"],
-      exclude: ["Config"], resources: [], swiftSettings: strict),
+      exclude: ["Config"], resources: [], swiftSettings: strict + perChange, linkerSettings: standalone),
   ])
 
 let support = group(
   "Tests/Support",
   [
-    .target(name: "TestSupport", swiftSettings: strict)
+    .target(name: "TestSupport", swiftSettings: strict),
+    .target(name: "SerialTests", publicHeadersPath: "."),
   ])
 
 let simulation = group(
@@ -268,10 +293,10 @@ let processTests = group(
     .executableTarget(name: "counter", dependencies: ["Transport"], path: "CounterExample", swiftSettings: strict),
     .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Rolling", swiftSettings: strict),
     .testTarget(
-      name: "NodesTests",
+      name: "NodesProcessTests",
       dependencies: [
         "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
+        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers", "mesh-node", "rolling",
       ],
       swiftSettings: strict),
     .testTarget(
@@ -296,10 +321,11 @@ let unitTests = group(
     .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
     .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
     .testTarget(
-      name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems"],
+      name: "TelemetryTests",
+      dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems", "TestSupport"],
       swiftSettings: strict),
     .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives"], swiftSettings: strict),
+    .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives", "TestSupport"], swiftSettings: strict),
     .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
     .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(
@@ -310,7 +336,7 @@ let unitTests = group(
       dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
       swiftSettings: strict),
     .testTarget(
-      name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],
+      name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation", "TestSupport"], exclude: ["Scenarios"],
       swiftSettings: strict),
     .testTarget(
       name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation", "TestSupport"], exclude: ["Scenarios"],
@@ -321,7 +347,9 @@ let unitTests = group(
       swiftSettings: strict),
     .testTarget(
       name: "SitesTests",
-      dependencies: ["Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives"],
+      dependencies: [
+        "Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport",
+      ],
       swiftSettings: strict),
     .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
     .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
@@ -372,6 +400,13 @@ let unitTests = group(
       ],
       swiftSettings: strict),
     .testTarget(
+      name: "NodesTests",
+      dependencies: [
+        "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
+        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
+      ],
+      swiftSettings: strict),
+    .testTarget(
       name: "BookinfoDemoTests",
       dependencies: ["BookinfoDemo", "HTTPCodec", "Primitives", "CLinux", "COpenSSL", "TestSupport"],
       swiftSettings: strict),
@@ -415,7 +450,7 @@ if hasFuzzer {
 }
 
 // Two fuzz targets compare our HTTP/2 with nghttp2. `scripts/build/compile` looks for its header, since SwiftPM caches what this file finds.
-if Context.environment["MESH_WITHOUT_NGHTTP2"] == nil {
+if Context.environment["MESH_NGHTTP2"] != nil {
   package.targets += group(
     "Sources/Libraries/Base/Systems",
     [systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev", dnf: "libnghttp2-devel")])
@@ -425,13 +460,15 @@ if Context.environment["MESH_WITHOUT_NGHTTP2"] == nil {
   fuzzTargets.exclude = ["Differential"]
 }
 
-// `make unit` names test targets in MESH_SUITES. SwiftPM links all test targets into one bundle, so the others have to leave the package.
+for target in package.targets where target.isTest {
+  target.dependencies.append("SerialTests")
+  // The type checker takes most of a suite's build, in the expansions of `#expect`. This saves a sixth of that.
+  target.swiftSettings?.append(.unsafeFlags(["-Xfrontend", "-solver-enable-prepared-overloads"]))
+}
+
+// `make test` and `make unit` name targets in MESH_SUITES. SwiftPM links all test targets into one bundle, so the others have to leave the package.
 if let suites = Context.environment["MESH_SUITES"]?.split(separator: " ").map(String.init) {
   var wanted = Set(suites)
-  // These start the programs, and import none of them.
-  if !wanted.isDisjoint(with: ["NodesTests", "ConformanceTests"]) {
-    wanted.formUnion(["mesh-node", "BookinfoDemo", "rolling"])
-  }
   var unvisited = Array(wanted)
   while let name = unvisited.popLast() {
     for case .byNameItem(let dependency, _) in package.targets.first(where: { $0.name == name })?.dependencies ?? []

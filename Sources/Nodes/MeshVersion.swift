@@ -7,7 +7,7 @@ import Transport
 
 /// The version of this program. It rises with each release and with each new data format; links have a number of their own.
 public enum MeshVersion {
-  public static let version = "0.4.0"
+  public static let version = "0.5.0"
   /// The formats of data directories, backups and tokens that this version reads.
   public static let dataFormats: ClosedRange<UInt16> = 1...ControlState.commandVersion
 }

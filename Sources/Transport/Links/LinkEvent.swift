@@ -51,7 +51,7 @@ public enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
   case joinSecretMissing = 7
   case selfConnection = 8
   case nameInUse = 9
-  /// From nodes of version 0.3, which let the later start win. This goes in 0.5.0.
+  /// From nodes of version 0.3, which let the later start win. This goes with the support for 0.3.
   case staleIncarnation = 10
   /// The cluster declined the node: removed, or its name belongs to another authority.
   case declined = 11

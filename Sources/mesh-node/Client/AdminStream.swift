@@ -20,7 +20,7 @@ final class AdminStream<Line: Decodable> {
 
   /// The lines that have arrived, without waiting for more. Throws the node's error if it refused the stream.
   func readAvailable() throws -> [Line] {
-    var chunk = [UInt8](repeating: 0, count: 16 * 1024)
+    var chunk = [UInt8](unsafeUninitializedCapacity: 16 * 1024) { $1 = $0.count }
     while !hasEnded {
       let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))
       if count < 0 && errno == EINTR { continue }

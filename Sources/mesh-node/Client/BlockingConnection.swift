@@ -51,7 +51,7 @@ final class BlockingConnection {
 
   func readResponse(bodyBytesMax: Int) throws(Failure) -> HTTPResponse {
     var reader = ResponseReader(bodyBytesMax: bodyBytesMax)
-    var chunk = [UInt8](repeating: 0, count: 64 * 1024)
+    var chunk = [UInt8](unsafeUninitializedCapacity: 64 * 1024) { $1 = $0.count }
     while true {
       let count = recv(descriptor, &chunk, chunk.count, 0)
       if count < 0 && errno == EINTR { continue }

@@ -17,6 +17,9 @@ extension Command {
       lines.append("  link protocol \(versions.client.protocolMinimum)–\(versions.client.protocolMaximum)")
       lines += versions.client.dataFormats.map { ["  \($0)"] } ?? []
       lines.append("  Swift \(versions.client.swift), \(versions.client.openSSL), SQLite \(versions.client.sqlite)")
+      if isUnoptimised {
+        lines.append("  unoptimised: for a first trial, and many times slower than a release")
+      }
       if let node = versions.node {
         lines.append("  running node: \(node.version)" + (node.dataFormats.map { ", \($0)" } ?? ""))
       }
@@ -32,3 +35,5 @@ extension VersionInfo {
     return "data formats \(dataFormatMinimum)–\(dataFormatMaximum)"
   }
 }
+
+private var isUnoptimised: Bool { _isDebugAssertConfiguration() }

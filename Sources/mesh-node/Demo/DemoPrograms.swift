@@ -17,7 +17,7 @@ struct DemoPrograms {
       throw CommandFailure(
         """
         the demo's application is missing: \(places[0])
-        'make build' builds both programs into .build/release: copy BookinfoDemo from there to where mesh-node is
+        'swift build' and 'make build' put both programs into one folder: copy BookinfoDemo from there to where mesh-node is
         """)
     }
     bookinfo = found

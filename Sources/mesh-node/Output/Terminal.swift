@@ -55,8 +55,11 @@ enum Terminal {
 
   private static func clean(_ text: String, keeping kept: [Unicode.Scalar]) -> String {
     func isEscaped(_ scalar: Unicode.Scalar) -> Bool { scalar.steersTerminals && !kept.contains(scalar) }
-    guard text.unicodeScalars.contains(where: isEscaped) else { return text }
-    return text.unicodeScalars.map { isEscaped($0) ? $0.escaped(asASCII: true) : String($0) }.joined()
+    // All output passes here, and this target's generic code is slow, so this is a plain loop.
+    for scalar in text.unicodeScalars where isEscaped(scalar) {
+      return text.unicodeScalars.map { isEscaped($0) ? $0.escaped(asASCII: true) : String($0) }.joined()
+    }
+    return text
   }
 
   /// Colours the words that tell state.

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// Noise around the inputs of the corpus, without a fuzzer.
-@Suite struct MutationTests {
+@Suite(.enabled(if: LongTests.areWanted, "\(LongTests.hint)")) struct MutationTests {
   @Test(arguments: FuzzTarget.allCases) func `No input breaks a promise when it is cut short, or has one byte changed`(
     _ target: FuzzTarget
   )

@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 /// Istio's own cases for `analyze`: each runs one analyzer over files and names the codes and objects it must report.
-@Suite struct AnalysisTests {
+@Suite(.enabled(if: LongTests.areWanted, "\(LongTests.hint)")) struct AnalysisTests {
   private struct Case: Decodable {
     struct Message: Decodable {
       let code: String

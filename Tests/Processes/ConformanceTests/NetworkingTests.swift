@@ -9,7 +9,9 @@ import TestSupport
 import Testing
 
 /// Each file of Istio's `samples/bookinfo/networking`, unmodified, on a running mesh.
-@Suite(.serialized, .enabled(if: Conformance.obstacle == nil, "\(Conformance.obstacle ?? "")"), RunningMesh())
+@Suite(
+  .serialized, .enabled(if: LongTests.areWanted, "\(LongTests.hint)"),
+  .enabled(if: Conformance.obstacle == nil, "\(Conformance.obstacle ?? "")"), RunningMesh())
 @BlockingThread
 struct NetworkingTests {
   let mesh: BookinfoMesh

@@ -6,7 +6,9 @@ import TestSupport
 import Testing
 
 /// Istio's tasks about security, as its pages have them, with Bookinfo.
-@Suite(.serialized, .enabled(if: Conformance.obstacle == nil, "\(Conformance.obstacle ?? "")"), RunningMesh())
+@Suite(
+  .serialized, .enabled(if: LongTests.areWanted, "\(LongTests.hint)"),
+  .enabled(if: Conformance.obstacle == nil, "\(Conformance.obstacle ?? "")"), RunningMesh())
 @BlockingThread
 struct SecurityTests {
   let mesh: BookinfoMesh

@@ -1,4 +1,4 @@
-"""Earlier versions of the program. Run as a program, this builds the last release, or the commits that are named.
+"""Earlier versions of the program. Run as a program, this unpacks or builds the last release, or the commits that are named.
 
 usage: earlier.py [COMMIT...]
 """
@@ -11,11 +11,14 @@ import pathlib
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 
 from paths import ROOT
 
-LAST_RELEASE: str = "2e277d49"
+LAST_RELEASE: str = "0ff18b92"
 BUILT: pathlib.Path = ROOT / ".build/earlier"
+# It has COMMIT/mesh-node.deb for the releases that need no build.
+RELEASED: pathlib.Path = pathlib.Path(os.environ.get("MESH_RELEASED") or ROOT.parent / "shared/released")
 # What the program is made of.
 INPUTS: tuple[str, ...] = ("Sources", "Package.swift")
 # Whole modules without the optimiser take less than half the time of a debug build. Versions before 0.3.0 know no MESH_UNOPTIMISED.
@@ -45,27 +48,38 @@ def has_these_sources(commit: str) -> bool:
     return git("diff", "--name-only", commit, "--", *INPUTS) == "" and git("ls-files", "--others", "--exclude-standard", *INPUTS) == ""
 
 
-def build(commit: str) -> pathlib.Path:
-    """Builds it once, and keeps the program alone."""
-    program = BUILT / commit / "mesh-node"
+def build(commit: str, tree: str) -> str:
+    print(f"building {commit}", flush=True)
+    subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "-C", ROOT, "archive", commit]), check=True)
+    subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_DEMO_BUILD": "1", "MESH_UNOPTIMISED": "1"}, check=True)
+    return f"{tree}/.build/release/mesh-node"
+
+
+def unpack(package: pathlib.Path, tree: str) -> str:
+    subprocess.run(["dpkg-deb", "--extract", package, tree], check=True)
+    return f"{tree}/usr/bin/mesh-node"
+
+
+def kept(name: str, make: Callable[[str], str]) -> str:
+    """Makes a program once, in a temporary folder, and keeps it alone."""
+    program = BUILT / name / "mesh-node"
     program.parent.mkdir(parents=True, exist_ok=True)
     with open(program.with_name("lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not program.exists():
-            print(f"building {commit}", flush=True)
             with tempfile.TemporaryDirectory(dir=program.parent) as tree:
-                subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "-C", ROOT, "archive", commit]), check=True)
-                subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_DEMO_BUILD": "1", "MESH_UNOPTIMISED": "1"}, check=True)
-                os.rename(f"{tree}/.build/release/mesh-node", program)
-    return program
+                os.rename(make(tree), program)
+    return str(program)
 
 
 def program_of(source: str, present: str) -> str:
     """`source` is a program or a commit. `present` is the program of the working tree, and stands for a commit with the same sources."""
     if os.path.isfile(source):
         return os.path.abspath(source)
+    if (package := RELEASED / source[:len(LAST_RELEASE)] / "mesh-node.deb").exists() and source.isalnum():
+        return kept(source, lambda tree: unpack(package, tree))
     commit = commit_of(source)
-    return present if has_these_sources(commit) else str(build(commit))
+    return present if has_these_sources(commit) else kept(commit, lambda tree: build(commit, tree))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """The things that rings need of the machine. Each function installs what is missing, or skips the cases that called it.
 
 `make ci` expects a skip whose reason says "need root", "this machine" or "no conformance data" (scripts/test/stages/verdicts.py).
-Run as a program, this file downloads everything that the rings of `make ci` need.
+Run as a program, this file downloads what the rings of every `make ci` need.
 """
 
 from __future__ import annotations
@@ -23,7 +23,6 @@ import earlier
 import kubernetes_tools
 import namespaces
 import pytest
-import shop
 from paths import RETRY, ROOT
 
 CONFORMANCE = pathlib.Path(os.environ.get("MESH_CONFORMANCE") or ROOT.parent / "shared/conformance").resolve()
@@ -141,7 +140,7 @@ def docker(version: int = 28, packages: Sequence[str] = ()) -> compose_hosts.Eng
 
 
 if __name__ == "__main__":
-    for download in (xds_packages, kubernetes_clients, functools.partial(debian_image, shop.CORE), docker):
+    for download in (xds_packages, kubernetes_clients, debian_image):
         # The ring tries again, and reports the reason.
         with contextlib.suppress(pytest.skip.Exception, subprocess.CalledProcessError):
             download()

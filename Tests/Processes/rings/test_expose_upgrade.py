@@ -1,21 +1,23 @@
-"""Hosts that the last release has exposed, in both of its forms, after the upgrade and after their next `expose`."""
+"""Hosts that 0.3.0 has exposed, in both of its forms, after the upgrade and after their next `expose`."""
 
 import concurrent.futures
 import os
 import threading
 
+import needs
 import pytest
 from expose_lab import HOSTS, INSIDE, OUTSIDE, ExposeLab
 from guard_lab import gateway
 
+LAST_WITH_TWO_FORMS = "2e277d49"
 A, B = HOSTS
 C = "c.apps.test"
 
 
 @pytest.mark.parametrize("is_istio", [False, True], ids=["gateway-api", "istio"])
-def test_hosts_serve_and_refuse_the_same(last_release, mesh_node, tmp_path, is_istio):
+def test_hosts_serve_and_refuse_the_same(mesh_node, tmp_path, is_istio):
     link = tmp_path / "mesh-node"
-    link.symlink_to(last_release)
+    link.symlink_to(needs.earlier_program(LAST_WITH_TWO_FORMS, mesh_node))
     with ExposeLab(str(link)) as lab:
         lab.program = str(link)
         lab.open()
@@ -42,7 +44,7 @@ def test_hosts_serve_and_refuse_the_same(last_release, mesh_node, tmp_path, is_i
 
         expected = state()
         assert forms() == {is_istio} and workload_reaches_target()
-        # In Istio's form, the last release served a --path without TLS.
+        # In Istio's form, 0.3.0 served a --path without TLS.
         expected[None, A, "/files/x", INSIDE, "boss"] = 308, None, None
         os.remove(link)
         link.symlink_to(mesh_node)

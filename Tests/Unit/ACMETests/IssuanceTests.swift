@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import ACME
@@ -123,7 +124,7 @@ private struct Scene {
     #expect(scene.issuance.validations.isEmpty && scene.issuance.served.isEmpty)
   }
 
-  @Test(arguments: 0..<8 as Range<UInt64>)
+  @Test(arguments: sampled(0..<8 as Range<UInt64>))
   func `a week of failures, restarts and edits never has five validations in an hour`(seed: UInt64) throws {
     var scene = Scene(seed: seed)
     (scene.verdict, scene.mortality) = ("invalid", 0.2)
@@ -215,7 +216,7 @@ private struct Scene {
         }
       }
     }
-    for problem in problems {
+    for problem in sampled(problems) {
       for (isDone, delay): (Bool, Int64) in [(false, 0), (true, 0), (true, 1_000)] {
         var scene = Scene()
         scene.fault = (step, .failed(problem), isDone, delay)

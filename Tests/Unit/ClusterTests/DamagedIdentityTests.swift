@@ -1,6 +1,7 @@
 import Consensus
 import Glibc
 import Primitives
+import TestSupport
 import Testing
 
 @testable import Cluster
@@ -22,7 +23,7 @@ struct DamagedIdentityTests {
     let key = try identity(in: directory.path).key.publicKey
     let path = "\(directory.path)/node-cert.pem"
     let whole = try readFile(path, bytesMax: 65_536)
-    for place in whole.indices {
+    for place in sampled(whole.indices) {
       var rotten = whole
       rotten[place] ^= 4
       try replaceFile(path, with: rotten, mode: 0o644)
@@ -35,7 +36,7 @@ struct DamagedIdentityTests {
     _ = try identity(in: directory.path)
     let path = "\(directory.path)/node-key.pem"
     let whole = try readFile(path, bytesMax: 65_536)
-    for place in whole.indices {
+    for place in sampled(whole.indices) {
       var rotten = whole
       rotten[place] ^= 4
       try replaceFile(path, with: rotten, mode: 0o600)
@@ -53,7 +54,7 @@ struct DamagedIdentityTests {
       ).certificate
     }
     let first = try certificate(logged: [])
-    for place in first.pem.indices {
+    for place in sampled(first.pem.indices) {
       var rotten = first.pem
       rotten[place] ^= 4
       try replaceFile("\(directory.path)/ca-cert.pem", with: rotten, mode: 0o644)

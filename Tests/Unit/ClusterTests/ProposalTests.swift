@@ -109,7 +109,7 @@ final class ProposalTests {
     #expect(applied < settling && settling < first)
   }
 
-  @Test(arguments: costlySeeds(1, 2, 3, 4, 5, 6))
+  @Test(arguments: sampled(1...UInt64(9)))
   func `a command at or past its limits enters the log only if it decodes`(seed: UInt64) throws {
     try lead()
     var drawn = try DrawnCommands(seed: seed)

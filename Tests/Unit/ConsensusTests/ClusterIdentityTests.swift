@@ -42,7 +42,7 @@ struct ClusterIdentityTests {
     #expect(bench.state.identity?.secret.former.count == ControlLimits.formerSecretsMax)
     let long = SecretChange(
       from: check(20), check: check(21), former: [UInt8](repeating: 0, count: ControlLimits.formerSecretBytesMax + 1))
-    #expect(throws: ControlStateError.self) { try bench.apply(.changeSecret(long)) }
+    #expect(try bench.apply(.changeSecret(long)) == .limit(.fieldBytes))
   }
 
   /// Nodes of the version before read snapshots up to format 3, and know no identity.

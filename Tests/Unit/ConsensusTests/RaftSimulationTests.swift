@@ -2,13 +2,14 @@ import Consensus
 import FoundationEssentials
 import Primitives
 import Simulation
+import TestSupport
 import Testing
 
 /// Whole clusters under drawn faults. MESH_SEEDS="5 6 7" runs those seeds instead of the fixed ones.
 struct RaftSimulationTests {
   static let seeds: [UInt64] = {
     let wanted = ProcessInfo.processInfo.environment["MESH_SEEDS"]?.split(separator: " ").compactMap { UInt64($0) } ?? []
-    return wanted.isEmpty ? [1, 2, 3, 4, 5, 6] : wanted
+    return wanted.isEmpty ? sampled([1, 2, 3, 4, 5, 6]) : wanted
   }()
 
   @Test(arguments: seeds) func `always safe under faults, and eventually live after they end`(_ seed: UInt64) {
@@ -46,7 +47,8 @@ struct RaftSimulationTests {
   /// SQLite drops what comes after a bad frame of its write-ahead log, term and vote with it, and says nothing.
   @Test func `logs that come back older than they were break no promise`() {
     var rewinds = 0
-    for seed in UInt64(1)...12 {
+    let seeds = sampled(1...UInt64(12))
+    for seed in seeds {
       var generator = SeededGenerator(seed: seed &* 104_729)
       var faults = RaftFaults.storm(from: &generator)
       faults.rotting = 1
@@ -59,7 +61,7 @@ struct RaftSimulationTests {
         hasConverged && cluster.checker.violations.isEmpty, "seed \(seed): \(cluster.checker.violations)\n\(cluster.summary)")
       rewinds += cluster.counts.rewinds
     }
-    #expect(rewinds > 3)
+    #expect(rewinds > seeds.count / 4)
   }
 
   @Test func `the checker finds a disk that forgets`() {

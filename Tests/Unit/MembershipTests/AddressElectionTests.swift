@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -106,7 +107,9 @@ private struct Link {
 }
 
 @Suite struct AddressElectionTests {
-  @Test(arguments: UInt64(1)...20) func `a stranded holder gives way to a node that can serve, and to no other`(seed: UInt64)
+  @Test(arguments: sampled(1...UInt64(20))) func `a stranded holder gives way to a node that can serve, and to no other`(
+    seed: UInt64
+  )
     throws
   {
     var link = try Link(2 + Int(seed % 3), seed: seed)
@@ -130,7 +133,9 @@ private struct Link {
 
   private enum Fault: CaseIterable { case unplugged, killed, frozen, withoutPeers, draining, reloading }
 
-  @Test(arguments: UInt64(1)...30) func `after any fault the address has one holder, soon and never two`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(30))) func `after any fault the address has one holder, soon and never two`(seed: UInt64)
+    throws
+  {
     var link = try Link(2 + Int(seed % 3), seed: seed)
     link.run(.seconds(2))
     #expect(link.doubled == .zero)
@@ -181,7 +186,9 @@ private struct Link {
     #expect(link.holders.count == 1 && (link.holders == [holder]) == (fault == .withoutPeers))
   }
 
-  @Test(arguments: UInt64(1)...10) func `a link that is away for less than gossip forgives moves nothing`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(10))) func `a link that is away for less than gossip forgives moves nothing`(seed: UInt64)
+    throws
+  {
     var link = try Link(3, seed: seed)
     link.run(.seconds(2))
     let holder = try #require(link.holders.first)
@@ -192,8 +199,9 @@ private struct Link {
     #expect(link.holders == [holder] && link.acquisitions == [1])
   }
 
-  @Test(arguments: UInt64(1)...10) func `candidates that never hear each other's gossip choose one holder`(seed: UInt64) throws
-  {
+  @Test(arguments: sampled(1...UInt64(10))) func `candidates that never hear each other's gossip choose one holder`(
+    seed: UInt64
+  ) throws {
     var link = try Link(4, seed: seed)
     for index in link.hosts.indices { link.hosts[index].hasPeers = false }
     link.run(.seconds(3))

@@ -1,5 +1,6 @@
 import HTTPClient
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshActors
@@ -237,7 +238,7 @@ import Testing
   // MARK: All of it
 
   /// Any order of events keeps the bounds, and a document is lost only with its source or by its age.
-  @Test(arguments: 0..<50) func `whatever happens, the rules hold`(seed: Int) throws {
+  @Test(arguments: sampled(0..<50)) func `whatever happens, the rules hold`(seed: Int) throws {
     var generator = SeededGenerator(seed: UInt64(seed))
     let sources = try (0..<20).map { try source("a\($0)") }
     var stage = Stage()

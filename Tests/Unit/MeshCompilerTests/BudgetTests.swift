@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -303,8 +304,7 @@ import Testing
     #expect(errors(applying: Self.mesh(mebibytes: text), to: "").map(\.reason) == ["'\(text)' is no budget"])
   }
 
-  @Test(arguments: 1...5 as ClosedRange<UInt64>) func `the objects that fit do not depend on the order of changes`(seed: UInt64)
-  {
+  @Test(arguments: sampled(1...UInt64(5))) func `the objects that fit do not depend on the order of changes`(seed: UInt64) {
     let pool = Fixture.stored(Self.mesh(mebibytes: "16")) + Self.products.flatMap { Fixture.stored($0.large + $0.other) }
     var random = SeededGenerator(seed: seed)
     var (stepwise, held) = (CompileBudget(domain: "cluster.local"), [ObjectKey: StoredObject]())

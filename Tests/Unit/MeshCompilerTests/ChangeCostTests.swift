@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -143,7 +144,8 @@ import Testing
     }
   }
 
-  @Test(arguments: 1...3) func `any sequence of them gives what a full compilation gives`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(3))) func `any sequence of them gives what a full compilation gives`(seed: UInt64) throws
+  {
     var random = SeededGenerator(seed: seed)
     var mesh = try Mesh(services: 4)
     for step in 0..<100 {

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -42,7 +43,8 @@ import Testing
     }
   }
 
-  @Test(arguments: 1...6) func `any sequence of edits gives what a full compilation gives`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(6))) func `any sequence of edits gives what a full compilation gives`(seed: UInt64) throws
+  {
     var random = SeededGenerator(seed: seed)
     let settings = try Fixture.settings()
     var compiler = SnapshotCompiler(settings: settings)
@@ -65,7 +67,9 @@ import Testing
   }
 
   /// Single changes take the short way, which compiles the named hosts again and nothing else.
-  @Test(arguments: 1...3) func `rules changed one at a time give what a full compilation gives`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(3))) func `rules changed one at a time give what a full compilation gives`(seed: UInt64)
+    throws
+  {
     var random = SeededGenerator(seed: seed)
     let settings = try Fixture.settings()
     var compiler = SnapshotCompiler(settings: settings)
@@ -114,13 +118,13 @@ import Testing
   }
 
   /// Mostly one change for a snapshot, of every kind, so that what is narrowed to that change is what is compared.
-  @Test(arguments: 1...Self.drawnSequences) func `any single change of any kind gives what a full compilation gives`(
+  @Test(arguments: Self.drawnSeeds) func `any single change of any kind gives what a full compilation gives`(
     seed: UInt64
   ) throws {
     try follow(DrawnObjects(random: SeededGenerator(seed: seed), usesGatewayAPI: seed % 4 == 0), seed: seed)
   }
 
-  @Test(arguments: 1...Self.drawnSequences) func `services that come and go give what a full compilation gives`(seed: UInt64)
+  @Test(arguments: Self.drawnSeeds) func `services that come and go give what a full compilation gives`(seed: UInt64)
     throws
   {
     try follow(DrawnObjects(random: SeededGenerator(seed: seed), prefersServices: true), seed: seed)
@@ -178,8 +182,9 @@ import Testing
     }
   }
 
-  private static var drawnSequences: UInt64 {
-    ProcessInfo.processInfo.environment["MESH_COMPILE_SEQUENCES"].flatMap { UInt64($0) } ?? 6
+  private static var drawnSeeds: [UInt64] {
+    ProcessInfo.processInfo.environment["MESH_COMPILE_SEQUENCES"].flatMap { UInt64($0) }.map { Array(1...$0) }
+      ?? sampled(1...UInt64(6))
   }
 
   /// Returns what was changed.

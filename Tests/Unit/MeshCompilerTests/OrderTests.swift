@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -8,7 +9,7 @@ import Testing
 /// Objects of one change are of one age. Which of them counts must not depend on the order in which a node came to know them, nor
 /// on how it keeps them.
 @Suite struct OrderTests {
-  @Test(arguments: 1...24) func `objects of one age come to the same in any order`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(24))) func `objects of one age come to the same in any order`(seed: UInt64) throws {
     let settings = try Fixture.settings()
     var objects = DrawnObjects(random: SeededGenerator(seed: seed))
     var text = ""

@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -104,7 +105,8 @@ import Testing
     }
   }
 
-  @Test(arguments: 1...4) func `any sequence of exports, imports and names gives what a full compilation gives`(seed: UInt64)
+  @Test(arguments: sampled(1...UInt64(4)))
+  func `any sequence of exports, imports and names gives what a full compilation gives`(seed: UInt64)
     throws
   {
     var (random, compiler) = (SeededGenerator(seed: seed), SnapshotCompiler(settings: try Fixture.settings()))

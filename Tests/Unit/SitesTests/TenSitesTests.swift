@@ -3,6 +3,7 @@ import MeshObjects
 import Primitives
 import Sites
 import SnapshotModel
+import TestSupport
 import Testing
 
 /// Ten sites in virtual time, each pair on a line of its own. The compiler, the channels, the rows and the views are the product's;
@@ -105,7 +106,8 @@ private struct TenSites {
 }
 
 @Suite struct TenSitesTests {
-  @Test(arguments: 1...3) func `after any cuts and changes each site has the others' own exports, and nothing else`(
+  @Test(arguments: sampled(1...UInt64(3)))
+  func `after any cuts and changes each site has the others' own exports, and nothing else`(
     seed: UInt64
   ) throws {
     var (mesh, random) = (try TenSites(), SeededGenerator(seed: seed))

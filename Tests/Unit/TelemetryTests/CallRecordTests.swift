@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import Telemetry
@@ -82,7 +83,7 @@ import Testing
   }
 
   /// Whatever clients send, the record stays small, counts all, and has a pattern for each.
-  @Test(arguments: 1...6 as ClosedRange<UInt64>) func `every call is covered by the record`(seed: UInt64) {
+  @Test(arguments: sampled(1...UInt64(6))) func `every call is covered by the record`(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     var record = CallRecord(seed: seed)
     var calls: Set<Call> = []

@@ -44,7 +44,7 @@ import Testing
 
   static let pages: [Page] = {
     let docs = (try? FileManager.default.subpathsOfDirectory(atPath: Repository.path("docs"))) ?? []
-    let atRoot = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"]
+    let atRoot = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md"]
     return (atRoot + docs.filter { $0.hasSuffix(".md") }.sorted().map { "docs/\($0)" }).map(Page.init)
   }()
 
@@ -89,7 +89,7 @@ import Testing
 
   /// Pages about the code, whose capitalised names are those of types, files and folders.
   private static let codePages: Set<String> = [
-    "ARCHITECTURE.md", "docs/internals/compilation.md", "docs/internals/contributing.md", "docs/reliability.md",
+    "ARCHITECTURE.md", "docs/internals/compilation.md", "CONTRIBUTING.md", "docs/reliability.md",
     "docs/internals/testing.md", "docs/internals/wire.md", "docs/internals/hostile-input.md", "docs/internals/raft-storage.md",
     "docs/internals/simulation.md", "docs/internals/source-index.md", "docs/internals/sites.md",
     "docs/internals/performance.md", "docs/internals/failures.md",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import contextlib
 import dataclasses
-import math
 import os
 import pathlib
 import signal
@@ -83,7 +82,7 @@ def stop(jobs: Sequence[Job]) -> None:
         job.process.wait()
 
 
-def run(stages: Sequence[Stage], pools: Mapping[str, Pool], logs: pathlib.Path, is_strict: bool, minutes: float = math.inf) -> list[Result]:
+def run(stages: Sequence[Stage], pools: Mapping[str, Pool], logs: pathlib.Path, is_strict: bool) -> list[Result]:
     def say(words: str) -> None:
         print(f"{clock(time.monotonic() - began):>6}  {words}", flush=True)
 
@@ -97,8 +96,6 @@ def run(stages: Sequence[Stage], pools: Mapping[str, Pool], logs: pathlib.Path, 
                 waiting.remove(stage)
                 if broken := [name for name in stage.needs if results[name].verdict != PASSED]:
                     results[stage.name] = Result(stage.name, SKIPPED, notes=[f"needs {broken[0]}"])
-                elif stage.misses_turn(minutes - (time.monotonic() - began) / 60):
-                    results[stage.name] = Result(stage.name, SKIPPED, notes=[f"NOT RUN: it has no turn within {minutes:g} minutes"])
                 else:
                     jobs.append(Job(stage, pools[stage.pool], logs))
                     say(f"{stage.name} starts")
@@ -133,18 +130,18 @@ def main() -> int:
     parser.add_argument("names", nargs="*", metavar="STAGE", help="these and the builds that they need; by default those of `make test`")
     parser.add_argument("--ci", action="store_true", help="the stages of `make ci`")
     parser.add_argument("--quick", action="store_true", help="the stages of `make check`")
-    parser.add_argument("--minutes", type=float, default=math.inf, help="leave out the stages that take turns and would end later")
     options = parser.parse_args()
+    names = [name for word in options.names for name in table.ALIASES.get(word, [word])]
     try:
         tier = table.QUICK if options.quick else table.CI if options.ci else table.TEST
-        stages = chosen(table.STAGES, options.names + ["packages"] * options.ci) if options.names else tier
+        stages = chosen(table.STAGES, names + ["packages"] * options.ci) if names else tier
     except ValueError as error:
         parser.error(str(error))
     for number in ENDING_SIGNALS:
         signal.signal(number, end)
     print(f"{len(stages)} stages; their output goes to {LOGS}", flush=True)
     began = time.monotonic()
-    results = run(stages, pools_of_this_machine(), ROOT / LOGS, is_strict=bool(os.environ.get("MESH_STRICT")), minutes=options.minutes)
+    results = run(stages, pools_of_this_machine(), ROOT / LOGS, is_strict=bool(os.environ.get("MESH_STRICT")))
     print(report(results, time.monotonic() - began, LOGS))
     return int(any(result.verdict == FAILED for result in results))
 

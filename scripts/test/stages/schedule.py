@@ -31,11 +31,6 @@ class Stage:
     remarks: tuple[str, ...] = ()
     # Its output is shown while it runs.
     is_echoed: bool = False
-    # Set for a stage that takes turns with others where a run has too little time for all: the minutes that it needs on a slow machine.
-    turn_minutes: float | None = None
-
-    def misses_turn(self, minutes_left: float) -> bool:
-        return self.turn_minutes is not None and self.turn_minutes > minutes_left
 
 
 def chosen(stages: Sequence[Stage], names: Collection[str]) -> list[Stage]:

@@ -7,7 +7,7 @@ import os
 import subprocess
 
 import rotation
-from schedule import Pool, Stage, chosen
+from schedule import Pool, Stage
 
 # Stages of one pool share its lanes. Tests with deadlines on real clocks mostly wait, and get the processor as soon as they want it;
 # whatever only computes runs beside them at a lower priority.
@@ -17,12 +17,11 @@ POOLS = {
     "compute": Pool(lanes=2, niceness=10, minutes=60),
     # The rings wait for `make test` and for this build, so the two share the processor evenly.
     "release": Pool(lanes=1, niceness=10, minutes=75),
-    # With a lower priority, the rings would hold this build up until no time is left for `upgrade`.
     "earlier": Pool(lanes=1, niceness=10, minutes=75),
     # `make test` first gives its own stages their time to end.
     "tier": Pool(lanes=1, niceness=0, minutes=75, grace_seconds=90),
     # One lane where stages cannot have networks of their own.
-    "clock": Pool(lanes=4, niceness=0, minutes=45, opens_ports=True),
+    "clock": Pool(lanes=6, niceness=0, minutes=45, opens_ports=True),
 }
 
 PROGRAM = ".build/release/mesh-node"
@@ -36,54 +35,49 @@ CONFIGURATION, PROTOCOLS = (rf"^({'|'.join(targets)})Tests\." for targets in (CO
 SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus|Trials)Tests\."
                r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation|ReleaseSimulation|TrialFigure)Tests/")
 # Unoptimised nodes take so much processor time that the suites which start them are left to `make ci`.
-PROCESSES = r"^(NodesTests\.ProcessTests/|ConformanceTests\.)"
+PROCESSES = r"^(NodesProcessTests|ConformanceTests)\."
 # They run as three stages, divided by their names.
-PROCESSES_A_TO_G, PROCESSES_H_TO_R = (rf"^NodesTests\.ProcessTests/[{letters}]" for letters in ("A-G", "H-R"))
-MUTATED_INPUTS = r"^FuzzTests\.MutationTests/"
+PROCESSES_A_TO_G, PROCESSES_H_TO_R = (rf"^NodesProcessTests\.ProcessTests/[{letters}]" for letters in ("A-G", "H-R"))
+MUTATED_INPUTS = r"^FuzzTests\."
 COMMIT: str = subprocess.run("git rev-parse HEAD", shell=True, cwd=os.path.dirname(__file__), capture_output=True, text=True).stdout.strip()
 
 
-def group_in_turn() -> rotation.Group:
-    """The group that TURN names, or else that of this commit."""
-    named = {group.name: group for group in rotation.GROUPS}
-    if name := os.environ.get("TURN"):
-        if name not in named:
-            raise SystemExit(f"error: TURN is one of: {' '.join(named)}")
-        return named[name]
-    return rotation.group_of(COMMIT)
+def groups_in_turn() -> list[rotation.Group]:
+    """The groups that TURN names, or else that of this commit."""
+    names = os.environ.get("TURN", "").split() or [rotation.group_of(COMMIT).name]
+    known = [group.name for group in rotation.GROUPS]
+    if not set(names) <= {"all", *known}:
+        raise SystemExit(f"error: TURN is 'all', or some of: {' '.join(known)}")
+    return [group for group in rotation.GROUPS if group.name in names or "all" in names]
 
 
-TURN = group_in_turn()
+TURN: list[rotation.Group] = groups_in_turn()
+TOOLS: str = " ".join(sorted({tool for group in TURN for tool in group.tools}))
+COMMITS: str = " ".join(commit for group in TURN for commit in group.commits)
 
 
 def pure(name: str, *choice: str) -> Stage:
-    return Stage(name, "compute", [*INSTALL_NOTHING, "scripts/test/swift-suites", *choice], needs=("debug",))
+    return Stage(name, "compute", [*INSTALL_NOTHING, "scripts/test/swift-suites", *choice], needs=("suites",))
 
 
-def suites(name: str, *choice: str) -> Stage:
-    return Stage(name, "clock", [*INSTALL_NOTHING, "scripts/test/in-own-network", "scripts/test/swift-suites", *choice], needs=("debug",))
+def suites(name: str, *choice: str, build: str = "debug") -> Stage:
+    return Stage(name, "clock", [*INSTALL_NOTHING, "scripts/test/in-own-network", "scripts/test/swift-suites", *choice], needs=(build,))
 
 
-def shipped(name: str, *command: str, lanes: int = 1, after: tuple[str, ...] = ()) -> Stage:
-    return Stage(name, "clock", list(command), needs=("release",), after=("downloads", *after), lanes=lanes)
+def shipped(name: str, *command: str, lanes: int = 1) -> Stage:
+    # Beside rings, a build would get hardly any time.
+    return Stage(name, "clock", list(command), needs=("release",), after=("downloads", "debug", "earlier"), lanes=lanes)
 
 
-def ring(name: str, *arguments: str, lanes: int = 1, after: tuple[str, ...] = ()) -> Stage:
+def ring(name: str, *arguments: str, lanes: int = 1) -> Stage:
     # The cases of a ring share a cluster: once that is broken, each would wait for its own timeout.
-    return shipped(name, "scripts/test/rings", PROGRAM, *(arguments or [name]), "--maxfail=3", lanes=lanes, after=after)
+    return shipped(name, "scripts/test/rings", PROGRAM, *(arguments or [name]), "--maxfail=3", lanes=lanes)
 
 
 def in_turn(group: rotation.Group) -> Stage:
-    stage = ring("in-turn", *group.rings, *group.options, lanes=group.lanes, after=("earlier",) if group.commits else ())
-    waiting = [other.name for other in rotation.GROUPS if other != group]
-    remarks = (f"{group.name}: {' '.join(group.rings)}", f"not in this run: {' '.join(waiting)}")
+    stage = ring(group.name, *group.rings, *group.options, lanes=group.lanes)
     command = ["env", f"PYTHON_MODULES={' '.join(group.modules)}", *stage.command]
-    return dataclasses.replace(stage, command=command, remarks=remarks, turn_minutes=group.turn_minutes)
-
-
-def tour(name: str, program: str, build: str) -> Stage:
-    # It judges how long failures last, and makes load of its own.
-    return Stage(name, "clock", ["scripts/test/in-own-network", "scripts/test/tour", program], needs=(build,), lanes=2)
+    return dataclasses.replace(stage, command=command, remarks=(f"in turn: {' '.join(group.rings)}",))
 
 
 def after(stage: Stage, name: str) -> Stage:
@@ -92,94 +86,85 @@ def after(stage: Stage, name: str) -> Stage:
 
 # Of the stages that can start, the first does. So the long ones come first.
 TEST = [
-    Stage("debug", "build", ["make", "-s", "debug"]),
-    # Nothing is left to do after `debug`. The tour alone needs no more than this.
-    Stage("programs", "build", ["make", "-s", "programs"], after=("debug",)),
+    Stage("suites", "build", ["make", "-s", "suites"], is_echoed=True),
+    # Nothing is left to do after `suites`. The tour alone needs no more than this.
+    Stage("programs", "build", ["make", "-s", "programs"], after=("suites",), is_echoed=True),
     Stage("lint", "compute", [*INSTALL_NOTHING, "make", "-s", "lint"]),
     pure("simulations", "--filter", SIMULATIONS),
     pure("protocols", "--filter", PROTOCOLS, "--skip", SIMULATIONS),
     pure("configuration", "--filter", CONFIGURATION, "--skip", SIMULATIONS),
-    suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES, MUTATED_INPUTS])),
-    tour("tour", ".build/unoptimised/release/mesh-node", "programs"),
+    suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES, MUTATED_INPUTS]), build="suites"),
+    # It judges how long failures last, and makes load of its own.
+    Stage("tour", "clock", ["scripts/test/in-own-network", "scripts/test/tour", ".build/unoptimised/release/mesh-node"],
+          needs=("programs",), lanes=2),
 ]
 
 # What `make ci` needs besides. The builds run beside `make test`, which waits for real clocks much of the time.
 PREPARATIONS = [
     # Before the builds: a compiler fails when apt replaces a header under it.
-    Stage("packages", "install", ["make", "-s", "test-packages", f"TOOLS={' '.join(TURN.tools)}"]),
+    Stage("packages", "install", ["make", "-s", "test-packages", f"TOOLS={TOOLS}"]),
     Stage("downloads", "install", ["make", "-s", "test-downloads"], after=("packages",)),
     Stage("release", "release", ["make", "-s", "load"], after=("packages",)),
-    Stage("earlier", "earlier", ["make", "-s", "earlier", f"COMMITS={' '.join(TURN.commits)}"], after=("packages",)),
+    Stage("earlier", "earlier", ["make", "-s", "earlier", f"COMMITS={COMMITS}"], after=("packages",)),
 ]
-
-# A machine that is too slow for all of these within MINUTES runs as many as fit.
-AS_TIME_ALLOWS: list[Stage] = [
-    ring("stateful", lanes=2),
-    ring("compose", lanes=2),
-    ring("problems", lanes=2),
-    ring("trials", lanes=2),
-    ring("unnoticed"),
-    ring("shop"),
-    ring("xds"),
-    ring("chaos-bootstrap", "chaos_bootstrap", "--seed=1"),
-    ring("filters", "filters", "filters_host", "filters_scripts"),
-    ring("lasting"),
-    ring("login", "login", "guard_gaps"),
-    ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
-    ring("explain", "explain_properties", "--seed=1"),
-    ring("acme"),
-    ring("expose"),
-    ring("sites", "sites", "sites_routing", "sites_istio"),
-    ring("many-nodes", "many_nodes", "own_changes"),
-    ring("releases"),
-    ring("task-pages", "task_pages", "fields_page", "gateways"),
-    ring("first-minutes", "demo", "failover", "stopping", "command_line"),
-    ring("kubernetes"),
-    ring("udp", "udp", "error_pages"),
-    ring("rights", "rights_users", "rights_teams", "rights_harden"),
-    ring("worker-nodes", "rights_workers", "rights_trust"),
-    ring("dual-stack", "dual_stack", "ipv6_only"),
-    ring("moving-address", "moving_address"),
-    ring("dashboard"),
-]
-# Those that take longer than the others.
-TURN_MINUTES: dict[str, float] = {"compose": 12, "problems": 12}
 
 LONG = [
+    # It replaces the program that the suites of `make test` run.
+    Stage("debug", "build", ["make", "-s", "debug"], after=tuple(stage.name for stage in TEST)),
     Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
     suites("mutated-inputs", "--filter", MUTATED_INPUTS),
     Stage("package", "compute", ["scripts/package/release", PROGRAM, ".build/package"], needs=("release",)),
     suites("processes-1", "--filter", PROCESSES_A_TO_G),
     suites("processes-2", "--filter", PROCESSES_H_TO_R),
     suites("processes-3", "--filter", PROCESSES, "--skip", f"{PROCESSES_A_TO_G}|{PROCESSES_H_TO_R}"),
-    in_turn(TURN),
-    # It judges how long failures last, and makes load of its own.
+    *map(in_turn, TURN),
+    ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
+    ring("task-pages", "task_pages", "fields_page", "gateways"),
+    ring("first-minutes", "demo", "failover", "stopping", "command_line"),
+    ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
+    ring("acme"),
+    ring("capture"),
+    Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
+    ring("dashboard"),
+    ring("filters", "filters", "filters_host", "filters_scripts"),
+    ring("upgrade", "upgrade", "preparations", "large_change"),
+    ring("rights", "rights_users", "rights_teams", "rights_harden"),
+    ring("reload"),
+    ring("unnoticed"),
+    ring("explain", "explain_properties", "--seed=1"),
+    ring("lasting"),
+    ring("releases"),
+    ring("xds"),
+    ring("moving-address", "moving_address"),
+    ring("udp", "udp", "error_pages"),
+    ring("login", "login", "guard_gaps"),
+    ring("many-nodes", "many_nodes", "own_changes"),
+    ring("symbols", "symbols", "oldest_libraries"),
+    ring("worker-nodes", "rights_workers", "rights_trust"),
+    ring("dual-stack", "dual_stack", "ipv6_only"),
+    # These judge how long failures last, and make load of their own.
     ring("chaos", "history", "chaos", lanes=2),
     ring("release-tour", "tour", lanes=2),
-    ring("capture"),
-    ring("reload"),
-    ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
-    Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
-    ring("symbols", "symbols", "oldest_libraries"),
-    ring("upgrade", "upgrade", "preparations", "large_change", "expose_upgrade", after=("earlier",)),
-    *(dataclasses.replace(stage, turn_minutes=TURN_MINUTES.get(stage.name, 6)) for stage in rotation.in_order_of(COMMIT, AS_TIME_ALLOWS)),
+    ring("trials", lanes=2),
     # Alone: timers that fire while valgrind waits for the processor would be counted.
     shipped("counts", "scripts/test/in-own-network", "make", "-s", "--assume-old=load", "counts", "OPTIONS=--socket-calls",
-            lanes=POOLS["clock"].lanes, after=("debug", "earlier")),
+            lanes=POOLS["clock"].lanes),
 ]
 
 MAKE_TEST = Stage("test", "tier", ["make", "-s", "test", "STAGES="], after=("packages",), remarks=("its own table stands above",), is_echoed=True)
 
 # The stages that can be chosen by name.
-STAGES = [*PREPARATIONS, MAKE_TEST, *(after(stage, "packages") for stage in TEST), *LONG]
+STAGES = [*PREPARATIONS, MAKE_TEST, *(after(stage, "packages") for stage in TEST), *LONG,
+          *(in_turn(group) for group in rotation.GROUPS if group not in TURN)]
+ALIASES: dict[str, list[str]] = {"in-turn": [group.name for group in TURN]}
 
-# This `debug` is for the long stages that need that build, and finds it done.
-CI = [*PREPARATIONS, MAKE_TEST, *(after(stage, "test") for stage in (*chosen(TEST, ["debug"]), *LONG))]
+CI = [*PREPARATIONS, MAKE_TEST, *(after(stage, "test") for stage in LONG)]
 
 # `make check` shares the incremental build of `make unit`.
 QUICK_SUITES = " ".join(f"{target}Tests" for target in CONFIGURATION_TARGETS + PROTOCOL_TARGETS)
 QUICK = [
-    Stage("debug", "build", ["env", f"MESH_SUITES={QUICK_SUITES}", "scripts/build/compile", "--build-tests", "-debug-info-format", "none"]),
+    Stage("suites", "build", ["env", f"MESH_SUITES={QUICK_SUITES}", "scripts/build/compile", "--build-tests", "-debug-info-format", "none"],
+          is_echoed=True),
     *(stage for stage in TEST if stage.name == "lint"),
     *(dataclasses.replace(stage, command=["env", "MESH_TEST_BUILD=.build/debug", *stage.command])
       for stage in TEST if stage.name in ("configuration", "protocols")),

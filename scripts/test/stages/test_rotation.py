@@ -6,7 +6,7 @@ import re
 
 import pytest
 import table
-from rotation import GROUPS, group_of, in_order_of
+from rotation import GROUPS, group_of
 from run import ROOT
 
 RINGS = {path.stem.removeprefix("test_"): path for path in (ROOT / "Tests/Processes/rings").glob("test_*.py")}
@@ -41,10 +41,13 @@ def test_commits_are_spread_evenly_over_the_groups():
     assert set(turns) == set(GROUPS) and all(850 < count < 1150 for count in turns.values())
 
 
-def test_each_stage_that_takes_turns_is_as_often_the_first():
-    stages = table.AS_TIME_ALLOWS
-    firsts = collections.Counter(in_order_of(hashlib.sha1(b"%d" % number).hexdigest(), stages)[0].name for number in range(1000 * len(stages)))
-    assert len(firsts) == len(stages) and all(850 < count < 1150 for count in firsts.values())
+def test_failover_and_faults_of_machines_take_no_turns():
+    assert {"failover", "without_quorum", "machine_faults"}.isdisjoint(ROTATED)
+
+
+def test_one_word_chooses_every_group(monkeypatch):
+    monkeypatch.setenv("TURN", "all")
+    assert table.groups_in_turn() == list(GROUPS)
 
 
 def test_a_tree_without_git_has_a_group():

@@ -4,10 +4,12 @@ import re
 
 import pytest
 import table
+from rotation import GROUPS
 from run import ROOT, run
 from schedule import Pool, Stage, chosen, next_stage
 from verdicts import judge, report
 
+GROUP_NAMES = {group.name for group in GROUPS}
 POOLS = {"two": Pool(lanes=2, niceness=0, minutes=1), "brief": Pool(lanes=1, niceness=0, minutes=0)}
 
 
@@ -41,14 +43,6 @@ def test_a_wide_stage_is_not_overtaken():
     assert next_stage([stage("wide", lanes=2), stage("later")], [stage("narrow")], POOLS) is None
 
 
-def test_only_a_stage_that_takes_turns_is_left_out_for_time_and_the_table_says_so(tmp_path):
-    stages = [stage("long", turn_minutes=1000), stage("short", turn_minutes=1), stage("always")]
-    assert [result.verdict for result in run(stages, POOLS, tmp_path, is_strict=True)] == ["passed"] * 3
-    assert [result.verdict for result in run(stages, POOLS, tmp_path, is_strict=True, minutes=0)] == ["skipped", "skipped", "passed"]
-    results = run(stages, POOLS, tmp_path, is_strict=True, minutes=500)
-    assert re.findall(r"^(\w+) .*NOT RUN", report(results, 0, "logs"), re.M) == ["long"]
-
-
 def test_a_stage_is_chosen_with_its_needs():
     assert [one.name for one in chosen(table.STAGES, ["reload"])] == ["release", "reload"]
     with pytest.raises(ValueError, match="no stage relaod"):
@@ -59,13 +53,13 @@ def test_a_stage_is_chosen_with_its_needs():
 def test_stages_wait_only_for_earlier_ones(stages):
     names = [one.name for one in stages]
     for index, one in enumerate(stages):
-        assert set(one.needs + one.after) <= set(names[:index]), one.name
+        assert set(one.needs + one.after) <= {*names[:index], *(inner.name for inner in table.TEST if stages is table.CI)}, one.name
 
 
 def test_make_ci_runs_make_test_and_then_every_other_stage():
     in_ci = {one.name: one for one in table.CI}
     assert in_ci["test"].command[:3] == ["make", "-s", "test"]
-    assert {one.name for one in table.STAGES} - set(in_ci) <= {one.name for one in table.TEST}
+    assert {one.name for one in table.STAGES} - set(in_ci) - GROUP_NAMES <= {one.name for one in table.TEST}
     assert [one.name for one in table.LONG if "test" not in in_ci[one.name].after] == []
 
 
@@ -76,7 +70,7 @@ def test_an_echoed_stage_shows_each_line_once(tmp_path, capsys):
 
 def test_the_manual_names_every_stage():
     named = set(re.findall("`([a-z0-9-]+)`", (ROOT / "docs/internals/testing.md").read_text()))
-    assert {one.name for one in table.STAGES} <= named
+    assert {one.name for one in table.STAGES} - GROUP_NAMES <= named
 
 
 @pytest.mark.parametrize(("output", "lenient", "strict"), [

@@ -63,7 +63,7 @@ final class ClusterCore: TurnHandler {
   var foreignNodes: Set<NodeName> = []
   var standing: Standing
   var refusals: Refusals = .init()
-  /// Nodes of version 0.3, whose frames carry no generation. This goes in 0.5.0.
+  /// Nodes of version 0.3, whose frames carry no generation. This goes with the support for 0.3.
   var nodesWithoutRollCall: Set<NodeName> = []
   var newcomers = Newcomers()
   var authorityKey: PrivateKey?

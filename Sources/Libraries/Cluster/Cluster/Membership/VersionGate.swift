@@ -8,8 +8,8 @@ public enum PeerVersion: Sendable {
 
 /// Holds back a peer's frames about the log until its version is known, so that a node before 0.3.0 is sent no configuration.
 ///
-/// The hello and the registry entry of 0.2.0 equal those of 0.3.0, so it takes a call to tell them apart. This goes in 0.5.0, which
-/// can refuse every peer whose frames carry no generation.
+/// The hello and the registry entry of 0.2.0 equal those of 0.3.0, so it takes a call to tell them apart. This goes with the
+/// support for 0.3, when a node can refuse every peer whose frames carry no generation.
 struct VersionGate {
   enum Step { case pass, hold, holdAndAsk }
 

@@ -13,7 +13,7 @@ public struct RollCall: Sendable {
     /// The other members that run according to gossip, sorted.
     public var live: [NodeName]
     public var refusals: [Refusal] = []
-    /// Nodes of version 0.3, which know no roll call. This goes in 0.5.0.
+    /// Nodes of version 0.3, which know no roll call. This goes with the support for 0.3.
     public var older: Set<NodeName> = []
     /// `Raft.covers` for the last entry of the state.
     public var logCoversState: Bool = true

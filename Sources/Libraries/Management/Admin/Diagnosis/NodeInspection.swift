@@ -52,7 +52,7 @@ public struct NodeInspection: Sendable {
     other == node.name ? await HealthFailures(node: node).own() : try await ask(other, .healthFailures, [], within: .seconds(2))
   }
 
-  /// The subject `healthFailures` came with 0.3.0. This goes in 0.5.0, with `VersionGate`.
+  /// The subject `healthFailures` came with 0.3.0. This goes with `VersionGate`.
   public static func version(of other: NodeName, using system: SocketActorSystem) async -> PeerVersion {
     do {
       let bytes = try await RemoteCall.with(timeout: timeout) {

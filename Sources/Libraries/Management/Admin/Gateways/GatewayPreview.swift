@@ -25,7 +25,8 @@ public struct GatewayPreviewAnswer: Codable, Sendable {
   public let comparison: GatewayComparison
   /// Without the hosts' own.
   public let teams: [String]
-  /// The nodes that would not serve a new Gateway, because their version gives its port to Istio's. This goes in 0.5.0.
+  /// The nodes that would not serve a new Gateway, because their version gives its port to Istio's.
+  /// This goes with the support for 0.3.
   public var olderNodes: [String] = []
 }
 

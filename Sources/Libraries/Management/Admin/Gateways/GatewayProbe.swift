@@ -42,7 +42,7 @@ public struct GatewayProbeResult: Codable, Sendable {
   public var status: Int?
   /// The gateway as `mesh-node allow` names it, where the target refuses it for lack of a rule.
   public var unallowedCaller: String?
-  /// Nil from a version in which the two APIs cannot share a port. This goes in 0.5.0.
+  /// Nil from a version in which the two APIs cannot share a port. This goes with the support for 0.3.
   var sharesPorts: Bool? = true
 }
 

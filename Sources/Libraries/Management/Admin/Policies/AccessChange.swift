@@ -1,3 +1,4 @@
+import Glibc
 import Inspection
 import MeshActors
 import MeshCompiler
@@ -48,15 +49,10 @@ struct AccessChange: Sendable {
 
   /// Spares a large change of routes a second parse.
   private static func mayHavePolicies(_ source: ConfigSource) -> Bool {
-    let bytes = source.bytes
-    // In UTF-16 the words below have zeros between their letters.
-    if bytes.contains(0) { return true }
-    for index in bytes.indices where bytes[index] == UInt8(ascii: "A") {
-      if bytes[index...].starts(with: "AuthorizationPolicy".utf8) || bytes[index...].starts(with: "Authentication".utf8) {
-        return true
-      }
-    }
-    return false
+    let text = source.bytes + [0]
+    // In UTF-16 the words have zeros between their letters.
+    return strlen(text) < source.bytes.count || strstr(text, "AuthorizationPolicy") != nil
+      || strstr(text, "Authentication") != nil
   }
 
   /// The recorded calls that pass now and would not afterwards.

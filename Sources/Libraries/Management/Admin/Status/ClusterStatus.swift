@@ -56,7 +56,7 @@ struct ClusterStatus {
 
   private func version(of node: NodeName, _ view: ClusterView) -> String? {
     guard case .node(let row)? = view.registry.row(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
-    // Versions name themselves from 0.4.0 on. The default goes in 0.5.0.
+    // Versions name themselves from 0.4.0 on. The default goes with the support for 0.3.
     return row.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0 or earlier" : nil)
   }
 

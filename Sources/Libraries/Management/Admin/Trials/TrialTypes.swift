@@ -26,7 +26,7 @@ public struct TrialReport: Codable, Sendable {
   public var uncovered: String?
   /// nil for a dry run, where nothing would change, and with `waitsFor`.
   public var trial: TrialInfo?
-  /// Why the trial cannot begin yet: ask again. Only a node of 0.3.0 says so; the wait for it goes in 0.5.0.
+  /// Why the trial cannot begin yet: ask again. Only a node of 0.3.0 says so; the wait for it goes with the support for 0.3.
   public var waitsFor: String?
 }
 

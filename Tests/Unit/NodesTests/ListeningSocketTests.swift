@@ -47,34 +47,3 @@ import Testing
     #expect(sockets.reachable(host, port: 9084, besides: []) == nil)
   }
 }
-
-extension ProcessTests {
-  @Suite struct ReachablePorts {
-    @Test func underStrictAnApplicationOnAllAddressesIsNamedWithTheRemedy() throws {
-      let cluster = try TestCluster(nodes: 2)
-      try cluster.initialize()
-      try cluster.startAll()
-      try cluster.run("ratings", on: "n1", port: 9081)
-      let application = [Programs.bookinfo, "details", "--version", "v1", "--port", "9080", "--address", "0.0.0.0"]
-      try cluster.launch("details", on: "n1", port: 9080, command: application)
-      try cluster.waitUntilServed("/details/0", through: "n1")
-      func notes() throws -> [String] { try cluster.status("n1").notes.filter { $0.contains("STRICT") } }
-      #expect(try notes() == [])
-      let policy = """
-        apiVersion: security.istio.io/v1
-        kind: PeerAuthentication
-        metadata: { name: default, namespace: istio-system }
-        spec: { mtls: { mode: STRICT } }
-        """
-      #expect(try cluster.command(["apply", "--wait", "-f", "-"], input: policy).status == 0)
-      let said = "default/details-v1 listens on 0.0.0.0:9080"
-      let shown = try notes()
-      #expect(shown.count == 1 && shown[0].contains(said) && shown[0].contains("--address 127.0.0.1"), "\(shown)")
-      for command in [["describe", "service", "details"], ["describe", "workload", "details-v1"], ["analyze"]] {
-        #expect(try cluster.command(command, node: "n1").output.contains(said), "\(command)")
-      }
-      let elsewhere = try cluster.command(["analyze"], node: "n2")
-      #expect(elsewhere.output.contains(said) && elsewhere.output.contains("(node n1)"), "\(elsewhere)")
-    }
-  }
-}
