@@ -103,7 +103,7 @@ def test_bootstrap(hosts):
 def test_check_finds_a_firewall_from_both_sides(hosts):
     token = ask(hosts[0], "token create")["token"]
     hosts[0].run("nft 'add table inet wall; add chain inet wall input { type filter hook input priority 0; policy drop; }'")
-    assert "chain inet wall input drops" in hosts[0].run("mesh-node check").stdout
+    assert "a firewall of this host stops connections" in hosts[0].run("mesh-node check").stdout
     assert "timed out" in refusal(hosts[1], f"mesh-node check --token {token}")
     said = refusal(hosts[1], f"mesh-node join --timeout 1s {token}")
     assert "timed out" in said.partition("see also")[2], said

@@ -8,9 +8,9 @@ import Networking
 /// allows the original destination nor the usual one for `lo` matches it.
 public struct RedirectProbe: Sendable {
   /// Addresses for documentation (RFC 5737, RFC 3849), to which no packet goes. Two, since a lab may have one of them on an interface
-  /// with rules of its own. Without a default route, a virtual address is tried.
+  /// with rules of its own. Without a default route, a virtual address is tried, or else loopback.
   public static let ofHost: RedirectProbe = .init(
-    choices: [["203.0.113.254", "198.51.100.254", "2001:db8:ffff::fffe"], ["240.240.255.254"]].map {
+    choices: [["203.0.113.254", "198.51.100.254", "2001:db8:ffff::fffe"], ["240.240.255.254"], ["127.0.0.254"]].map {
       $0.compactMap { IPAddress($0) }
     })
   /// A container's firewall sees the destinations of calls as they were sent, so only that by way of `lo` is tried.
