@@ -30,8 +30,8 @@ func release(_ flags: [String]) -> [SwiftSetting] { isUnoptimised ? [] : [.unsaf
 let small = release(["-Osize", "-Xllvm", "-sil-disable-pass=loop-invariant-code-motion,bcopts"])
 /// With an LLVM module for each file, a quarter of the functions are copies of the compiler's own helpers.
 let oneModule: [SwiftSetting] = release(["-Xfrontend", "-enable-single-module-llvm-emission"])
-/// Code that loops over all objects, members or calls. It needs specialised generics, but spends its time in the runtime, so the
-/// passes that polish large functions gain little.
+/// Code that loops over all members or calls needs specialised generics, but not the costly passes that polish large functions.
+/// Decoding and compiling objects does need those: without them, a large change takes half as long again.
 let perChange: [SwiftSetting] =
   small + oneModule
   + release(
@@ -143,10 +143,10 @@ let configuration = group(
     .target(name: "SnapshotModel", dependencies: ["Primitives", "Telemetry", "CRE2"], swiftSettings: strict),
     .target(
       name: "MeshObjects", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "CYAML"],
-      swiftSettings: strict + perChange),
+      swiftSettings: strict + small + oneModule),
     .target(
       name: "MeshCompiler", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"],
-      swiftSettings: strict + perChange),
+      swiftSettings: strict + small + oneModule),
   ])
 
 let dataPlane = group(
@@ -403,7 +403,7 @@ let unitTests = group(
       name: "NodesTests",
       dependencies: [
         "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
+        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers", "Proxy",
       ],
       swiftSettings: strict),
     .testTarget(

@@ -43,7 +43,7 @@ public struct CertificateRecords: Sendable {
   }
 
   private static func plan(of control: ControlState) -> CertificatePlan {
-    guard control.objects.keys.contains(where: { $0.group == CertManager.group }) else { return CertificatePlan() }
+    guard control.objects.hasAny(in: CertManager.group) else { return CertificatePlan() }
     let kinds = Set(CertificatePlan.kinds.map(\.rawValue))
     let classes = RecordKey(AdoptedClasses.key)
     let objects = control.objects.inKeyOrder { kinds.contains($0.kind) || $0 == classes }.compactMap { _, stored in

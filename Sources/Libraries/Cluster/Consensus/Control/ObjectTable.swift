@@ -7,11 +7,15 @@ public struct ObjectTable: Sendable, Equatable, Sequence {
   private static let partsCount = 256
 
   private var parts = [Part](repeating: [:], count: Self.partsCount)
+  /// Groups without objects have no entry.
+  private var countsByGroup: [String: Int] = [:]
   public private(set) var count = 0
 
   init() {}
 
   public var isEmpty: Bool { count == 0 }
+
+  public func hasAny(in group: String) -> Bool { countsByGroup[group] != nil }
 
   public subscript(key: RecordKey) -> ObjectRecord? {
     get { parts[Self.part(of: key)][key] }
@@ -19,14 +23,17 @@ public struct ObjectTable: Sendable, Equatable, Sequence {
       let part = Self.part(of: key)
       let before = parts[part].count
       parts[part][key] = newValue
-      count += parts[part].count - before
+      let added = parts[part].count - before
+      let inGroup = countsByGroup[key.group, default: 0] + added
+      countsByGroup[key.group] = inGroup > 0 ? inGroup : nil
+      count += added
     }
   }
 
   @discardableResult
   mutating func removeValue(forKey key: RecordKey) -> ObjectRecord? {
-    guard let old = parts[Self.part(of: key)].removeValue(forKey: key) else { return nil }
-    count -= 1
+    let old = self[key]
+    self[key] = nil
     return old
   }
 

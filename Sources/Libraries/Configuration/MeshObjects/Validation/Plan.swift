@@ -112,8 +112,8 @@ public enum LineDifference {
   private static let cellsMax = 4_000_000
 
   public static func lines(_ old: String, _ new: String) -> [String] {
-    let a = old.split(separator: "\n").map(String.init)
-    let b = new.split(separator: "\n").map(String.init)
+    let a = old.utf8.split(separator: ASCII.newline).map { String(Substring($0)) }
+    let b = new.utf8.split(separator: ASCII.newline).map { String(Substring($0)) }
     guard !a.isEmpty, !b.isEmpty, a.count * b.count <= cellsMax else { return a.map { "-\($0)" } + b.map { "+\($0)" } }
     let width = b.count + 1
     var lengths = [Int32](repeating: 0, count: (a.count + 1) * width)

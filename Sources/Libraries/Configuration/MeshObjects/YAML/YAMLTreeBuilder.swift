@@ -10,7 +10,8 @@ enum YAMLEvent {
 
 /// Builds trees from events on an explicit stack.
 struct YAMLTreeBuilder {
-  private struct Open {
+  /// A class, since each look at a struct in the stack would copy all of it.
+  private final class Open {
     let position: SourcePosition
     let isMapping: Bool
     let anchor: String?
@@ -25,6 +26,13 @@ struct YAMLTreeBuilder {
     var hasMerge = false
     var pendingKey: (text: String, position: SourcePosition)?
     var isKeyRepeated = false
+
+    init(position: SourcePosition, isMapping: Bool, anchor: String?, before: Size) {
+      self.position = position
+      self.isMapping = isMapping
+      self.anchor = anchor
+      self.before = before
+    }
   }
   private struct Size {
     var nodes = 0
@@ -89,10 +97,10 @@ struct YAMLTreeBuilder {
     }
   }
 
-  /// Whether the next node is a key of the innermost mapping. (A copy of that mapping would make every insertion copy it.)
+  /// Whether the next node is a key of the innermost mapping.
   private var expectsKey: Bool {
-    guard let top = stack.indices.last else { return false }
-    return stack[top].isMapping && stack[top].pendingKey == nil
+    guard let top = stack.last else { return false }
+    return top.isMapping && top.pendingKey == nil
   }
 
   private mutating func count(_ more: Size, at position: SourcePosition) throws(YAMLError) {
@@ -127,7 +135,7 @@ struct YAMLTreeBuilder {
       throw YAMLError(at: position, problem)
     }
     if isKey {
-      try key(text, at: position)
+      key(text, at: position)
       if let anchor { anchors[anchor] = Anchor(node: YAMLNode(.string(text), at: position), size: own) }
       return
     }
@@ -145,12 +153,12 @@ struct YAMLTreeBuilder {
     try add(node, at: position)
   }
 
-  private mutating func key(_ text: String, at position: SourcePosition) throws(YAMLError) {
-    let top = stack.count - 1
-    let isKnown = stack[top].entries.prefix(Self.fewKeys).contains { $0.key == text }
-    stack[top].isKeyRepeated = isKnown || stack[top].entries.count >= Self.fewKeys && !stack[top].keys.insert(text).inserted
-    if text == Self.mergeKey { stack[top].hasMerge = true }
-    stack[top].pendingKey = (text, position)
+  private func key(_ text: String, at position: SourcePosition) {
+    guard let top = stack.last else { return }
+    let isKnown = top.entries.prefix(Self.fewKeys).contains { $0.key == text }
+    top.isKeyRepeated = isKnown || top.entries.count >= Self.fewKeys && !top.keys.insert(text).inserted
+    if text == Self.mergeKey { top.hasMerge = true }
+    top.pendingKey = (text, position)
   }
 
   private mutating func close(at position: SourcePosition) throws(YAMLError) {
@@ -187,23 +195,22 @@ struct YAMLTreeBuilder {
   }
 
   private mutating func add(_ node: YAMLNode, height: Int = 0, at position: SourcePosition) throws(YAMLError) {
-    guard !stack.isEmpty else {
+    guard let top = stack.last else {
       root = node
       return
     }
-    let top = stack.count - 1
-    stack[top].height = max(stack[top].height, height)
-    guard stack[top].isMapping else {
-      stack[top].items.append(node)
+    top.height = max(top.height, height)
+    guard top.isMapping else {
+      top.items.append(node)
       return
     }
-    guard let key = stack[top].pendingKey else { throw YAMLError(at: position, "a mapping key must be a string") }
+    guard let key = top.pendingKey else { throw YAMLError(at: position, "a mapping key must be a string") }
     let entry = YAMLEntry(key: key.text, position: key.position, value: node)
-    stack[top].pendingKey = nil
-    guard stack[top].isKeyRepeated, let earlier = stack[top].entries.firstIndex(where: { $0.key == key.text }) else {
-      return stack[top].entries.append(entry)
+    top.pendingKey = nil
+    guard top.isKeyRepeated, let earlier = top.entries.firstIndex(where: { $0.key == key.text }) else {
+      return top.entries.append(entry)
     }
-    try repeatedKeys.note(entry, after: stack[top].entries[earlier].value, below: stack.dropLast().map { $0.pendingKey?.text })
-    stack[top].entries[earlier] = entry
+    try repeatedKeys.note(entry, after: top.entries[earlier].value, below: stack.dropLast().map { $0.pendingKey?.text })
+    top.entries[earlier] = entry
   }
 }

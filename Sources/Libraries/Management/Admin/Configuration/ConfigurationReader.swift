@@ -77,7 +77,7 @@ struct ConfigurationReader {
   /// The status of Gateway API objects; nil where there are none.
   func gatewayStatus() async -> GatewayAPI.Status? {
     let control = node.cluster.view.control
-    guard control.objects.keys.contains(where: { GatewayAPI.Status.groups.contains($0.group) }) else { return nil }
+    guard GatewayAPI.Status.groups.contains(where: control.objects.hasAny) else { return nil }
     let objects = control.sortedObjects.compactMap { key, stored in
       (try? MeshObject(key, stored, openedBy: node.cluster.secrets)).map {
         StoredObject($0, created: stored.created.number)
