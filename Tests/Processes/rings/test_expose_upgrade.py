@@ -74,3 +74,31 @@ def test_hosts_serve_and_refuse_the_same(mesh_node, tmp_path, is_istio):
         assert forms() == {False} and state() == expected
         assert lab.expose(f"--remove {A} {B}")[0] == lab.expose(f"--remove {C} -n istio-system")[0] == 0
         assert "apps-test" not in lab.command("get", "gtw,gateway,vs,certificate,referencegrant,authorizationpolicy,envoyfilter", "-A")
+
+
+def test_a_repeated_command_leaves_an_edited_host_as_it_is(mesh_node, tmp_path):
+    link = tmp_path / "mesh-node"
+    link.symlink_to(needs.earlier_program(LAST_WITH_TWO_FORMS, mesh_node))
+    with ExposeLab(str(link)) as lab:
+        lab.program = str(link)
+        lab.open()
+        lab.apply(gateway("default/door", "other.test"))
+        lines = [f"site {A} --passwords boss --hsts --compress --max-body 1kB --rate-limit 9999/s --allow-from {INSIDE}",
+                 f"blog {A} --path /files --strip-path"]
+        assert [lab.expose(line)[0] for line in lines] == [0, 0]
+        route = lab.json("get", "vs", A.replace(".", "-"))
+        route["spec"]["http"][-1]["retries"] = {"attempts": 3}
+        lab.apply(route)
+        os.remove(link)
+        link.symlink_to(mesh_node)
+        for node in lab.addresses:
+            lab.command("reload", node=node)
+        lab.await_applications()
+        before = lab.command("export")
+        for line in lines:
+            code, said = lab.expose(line)
+            assert code == 0, said
+        for line in f"blog {A}", f"site {A} --max-body 2kB", f"site {A} --without allow-from":
+            code, said = lab.expose(line)
+            assert code == 1 and "cannot carry over the field retries" in said, said
+        assert lab.command("export") == before

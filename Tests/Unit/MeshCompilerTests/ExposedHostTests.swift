@@ -284,6 +284,22 @@ private struct Scene {
     }
   }
 
+  @Test func `a host that cannot move takes only a run that changes nothing`() throws {
+    var scene = Scene()
+    let beta = "{match: [{headers: {beta: {exact: b}}}], route: [{destination: {host: next, port: {number: 9080}}}]}, {route:"
+    try scene.apply(Scene.documents(ports: (80, 443), isIstio: true).replacing("{route:", with: beta))
+    let before = scene.objects
+    #expect(try scene.expose(Scene.exposure()).refusals == [])
+    #expect(scene.objects.filter { $0.key.kind != .certificate } == before)
+    var guarded = Scene.exposure()
+    guarded.options.sources = ["10.0.0.0/8"]
+    var limited = Scene.exposure()
+    limited.options.bodyBytes = 1000
+    for other in [Scene.exposure("next"), Scene.exposure(ports: (80, 8443)), guarded, limited] {
+      #expect(try scene.expose(other).refusals.joined().contains("cannot carry over"))
+    }
+  }
+
   @Test func `a host stays at its address`() throws {
     var (scene, inner) = (Scene(), Scene.exposure())
     try scene.expose(inner)

@@ -76,7 +76,8 @@ public struct ExposureChange: Sendable {
     return host.keys.filter { own($0) != nil && !shared.contains($0) }
   }
 
-  mutating func move(_ host: ExposedHost) {
+  /// False if the host has edits that cannot be carried over.
+  mutating func move(_ host: ExposedHost) -> Bool {
     let move = IstioHostMove(host, among: objects)
     refusals += move.obstacles.removingRepeats().map {
       "\(host.host) moves to the Gateway API, and expose cannot carry over \($0); "
@@ -89,6 +90,19 @@ public struct ExposureChange: Sendable {
       obsolete.append(key)
       objects[key] = nil
     }
+    return move.obstacles.isEmpty
+  }
+
+  /// Versions write the filter of one limit differently, so limits count by their options.
+  func hasSameEffect(as other: ExposureChange) -> Bool {
+    func texts(_ change: ExposureChange) -> [ObjectKey: [UInt8]] {
+      let documents = change.written.filter { $0.key.kind != .envoyFilter }
+      return documents.reduce(into: [:]) {
+        $0[$1.key] = YAMLParser.parse(Array($1.text.utf8)).documents.first.map(JSONText.canonical)
+      }
+    }
+    func options(_ change: ExposureChange) -> [[String]] { ExposedHost.all(among: Array(change.objects.values)).map(\.options) }
+    return refusals == other.refusals && texts(self) == texts(other) && options(self) == options(other)
   }
 
   /// Drops the ServiceEntries of `expose` that no route leads to any more.

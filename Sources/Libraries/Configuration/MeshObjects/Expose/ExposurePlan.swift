@@ -32,15 +32,32 @@ public struct ExposurePlan: Sendable {
 
   private mutating func add(_ host: String, _ exposure: Exposure, over present: ExposedHost?, retrying attempt: Int64?) {
     change.concern(host, exposure.options)
-    if let present {
-      consider(present, for: exposure)
-      if present.isIstio { change.move(present) }
-    }
-    let update = ExposureUpdate(exposure, host: host, gateway: present.flatMap { change.own($0.key(.kubernetesGateway)) })
-    for fresh in exposure.objects(for: host, certifiedIn: present?.certificateNamespace, retrying: attempt) {
+    let fresh = exposure.objects(for: host, certifiedIn: present?.certificateNamespace, retrying: attempt)
+    if let present { consider(present, for: exposure) }
+    // The Certificate is the same in both APIs.
+    write(fresh.filter { $0.key.kind == .certificate }, for: exposure, at: host)
+    var unmoved = change
+    let isStuck = present.map { $0.isIstio && !change.move($0) } ?? false
+    let moved = change
+    write(fresh.filter { $0.key.kind != .certificate }, for: exposure, at: host)
+    addPolicies(of: exposure, at: host)
+    // A script that repeats its command needs no move.
+    guard isStuck, change.hasSameEffect(as: moved) else { return }
+    unmoved.secrets = change.secrets
+    unmoved.remarks.append("\(host) has these settings already, so its edited objects stay as they are")
+    change = unmoved
+  }
+
+  private mutating func write(_ documents: [Exposure.Document], for exposure: Exposure, at host: String) {
+    let gateway = ObjectKey(kind: .kubernetesGateway, namespace: exposure.namespace, name: Exposure.name(of: host))
+    let update = ExposureUpdate(exposure, host: host, gateway: change.own(gateway))
+    for fresh in documents {
       change.write(fresh) { (stored: MeshObject) throws(ExposureUpdate.Obstacle) in try update.updated(stored, like: fresh.tree)
       }
     }
+  }
+
+  private mutating func addPolicies(of exposure: Exposure, at host: String) {
     let policies = HostPolicyPlan(exposure, host: host, among: change.objects)
     for document in policies.written { change.write(document) }
     change.secrets += policies.secrets.map { ($0.key, $0.tree.yaml) }

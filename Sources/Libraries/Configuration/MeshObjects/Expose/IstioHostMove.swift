@@ -108,8 +108,9 @@ struct IstioHostMove {
       in: host.route)
     check(old["rewrite"], has: strips ? ["uri", "authority"] : ["authority"], in: host.route)
     check(old["redirect"], has: ["scheme", "authority", "port", "redirectCode"], in: host.route)
-    var rule = YAMLNode.map([]).setting("name", to: path == nil ? nil : old["name"]).setting(
-      "matches", to: path.map(ExposedRoute.matches))
+    var rule = YAMLNode.map([]).setting("name", to: path == nil ? nil : old["name"])
+    // A rule whose matches are an obstacle must not pass for the host's general rule.
+    if old["match"] != nil { rule = rule.setting("matches", to: ExposedRoute.matches(below: path ?? "/")) }
     rule = rule.putting(.list(old.nodes(at: ["route"]).map { backend(like: $0) }), at: ["backendRefs"])
     rule = ExposedRoute.stripping(strips, rule.putting(old["timeout"], at: ["timeouts", "request"]))
     rule = ExposedRoute.changing("URLRewrite", at: ["urlRewrite", "hostname"], of: rule) { _ in old["rewrite"]?["authority"] }
