@@ -92,8 +92,8 @@ def test_a_second_run_changes_nothing(lab):
     assert play(lab, 3)[1] == []
     lab.hosts[1].run("mesh-node detach files")
     assert play(lab, 3, "--check", "mesh")[1] == ["n2"]
-    unhealthy = json.dumps({"mesh_node_attach": ["files --port 8000 --health-path /absent --now"], "mesh_node_timeout": 10})
-    assert "Wait until the workloads" in play(lab, 3, f"--limit n2,n3 -e '{unhealthy}'", "mesh", succeeds=False)[0]
+    unhealthy = json.dumps({"mesh_node_attach": ["files --port 8000 --health-path /absent --now"]})
+    assert "is attached, but is not healthy" in play(lab, 3, f"--limit n2,n3 -e '{unhealthy}'", "mesh", succeeds=False)[0]
     assert play(lab, 3, "--limit n2", "mesh")[1] == ["n2"]
 
 
@@ -101,6 +101,16 @@ def test_an_inventory_that_contradicts_the_node_fails_the_run(lab):
     other = json.dumps({"mesh_node_name": "n1", "mesh_node_address": "192.0.2.99", "mesh_node_gateway": False})
     said, changed = play(lab, 3, f"--limit n2 -e '{other}'", "mesh", succeeds=False)
     assert not changed and all(words in said for words in ("Its name is n2", "the inventory gives 192.0.2.99", "Its gateway is true")), said
+
+
+def test_what_the_inventory_leaves_unset_is_taken_from_the_node(lab):
+    second, control = lab.hosts[1], lab.hosts[4]
+    other_address = second.address + "2"
+    second.run(f"ip address add {other_address}/24 dev eth0; hostname renamed")
+    control.write("/src/plain.yml", json.dumps({"mesh": {"hosts": {"n2": {"ansible_host": other_address, "ansible_user": "deploy"}}}}))
+    said = control.run(f"cd /src; {SETTINGS} ansible-playbook -i plain.yml packaging/ansible/mesh.yml", check=False, timeout=3000).stdout
+    second.run(f"ip address delete {other_address}/24 dev eth0; hostname n2")
+    assert re.search("changed=0 .* failed=0", said), said
 
 
 def test_a_refused_login_fails_the_run(lab):

@@ -7,12 +7,13 @@ mesh_node_packages: "{{ role_path }}/../../../../.build/package"
 mesh_node_format: "{{ 'deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm' }}"
 mesh_node_allow_downgrade: false
 
-# A host bootstraps or joins with these. A later run fails if its node contradicts them.
-mesh_node_name: "{{ ansible_facts.hostname | lower }}"
+# A host bootstraps or joins with these. Once it has a node, they default to what that has, and a run fails if you set them otherwise.
+mesh_node_name: "{{ mesh_node_existing.name | default(ansible_facts.hostname | lower) }}"
 mesh_node_address: >-
-  {{ ansible_host if ansible_host in ansible_facts.all_ipv4_addresses + ansible_facts.all_ipv6_addresses
+  {{ mesh_node_existing.address if mesh_node_existing.address is defined
+     else ansible_host if ansible_host in mesh_node_host_addresses
      else ansible_facts.default_ipv4.address | default(ansible_facts.all_ipv4_addresses | first) }}
-mesh_node_gateway: false
+mesh_node_gateway: "{{ mesh_node_existing.gateway | default(false) }}"
 mesh_node_hardened: true
 # With entries, as for `token create --allow`, the host joins as a worker node.
 mesh_node_worker_for: []

@@ -3,15 +3,21 @@
     src: /etc/mesh/cluster.json
   register: mesh_node_text
 
-- name: Refuse a node that differs from the inventory
+- name: Find this host's node in it
   vars:
     file: "{{ (mesh_node_text.content | b64decode).expandtabs() | from_yaml }}"
-    options: "{{ dict(mesh_node_arguments | join(' ') | regex_findall('--(node|address|listen|second-address|locality)[ =]([^ ]+)')) }}"
+    named: "{{ file.nodes | selectattr('name', 'equalto', mesh_node_named_options.node) | list }}"
+    local: "{{ file.nodes | selectattr('address', 'in', mesh_node_host_addresses) | list }}"
+  ansible.builtin.set_fact:
     # After a join, the other entries are the node's first contacts.
-    own: "{{ (([] if file.joined | default(false) else file.nodes | selectattr('name', 'equalto', options.node) | list) + file.nodes) | first }}"
+    mesh_node_existing: "{{ (([] if file.joined | default(false) else named + local) + file.nodes) | first }}"
+
+- name: Refuse a node that differs from the inventory
+  vars:
+    own: "{{ mesh_node_existing }}"
     keys: {node: name, second-address: secondAddress}
     differences: >-
-      {% for option, wanted in options.items() if own.get(keys.get(option, option)) != wanted %}
+      {% for option, wanted in mesh_node_named_options.items() if own.get(keys.get(option, option)) != wanted %}
       Its {{ keys.get(option, option) }} is {{ own.get(keys.get(option, option), 'unset') }}, and the inventory gives {{ wanted }}.
       {% endfor %}
       {% if own.gateway | default(false) != ('--gateway' in mesh_node_arguments) %}
