@@ -17,6 +17,7 @@ struct MonitoringFilesTests {
 
   @Test func `the configuration and its alerts are valid`() throws {
     try check(["check", "config", Self.folder + "/prometheus.yml"])
+    try check(["check", "rules", Self.folder + "/named-alerts.yml"])
   }
 
   /// What is right in a mesh at rest, and what its alerts say when a node is gone and a service fails.

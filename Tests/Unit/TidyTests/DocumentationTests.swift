@@ -159,7 +159,7 @@ import Testing
     #expect(metrics.filter { !monitoring.contains("`\($0)`") }.sorted() == [])
 
     // What Grafana and the alerts ask for exists.
-    let files = ["alerts.yml"] + ["mesh", "service", "workload", "nodes"].map { "dashboards/\($0).json" }
+    let files = ["alerts.yml", "named-alerts.yml"] + ["mesh", "service", "workload", "nodes"].map { "dashboards/\($0).json" }
     for file in files {
       let text = Self.contents(of: "monitoring/\(file)")
       let asked = Set(text.matches(of: /(?:mesh|istio)_[a-z_]+/).map { String($0.output.replacing("_bucket", with: "")) })
