@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -89,7 +90,7 @@ import Testing
     }
   }
 
-  @Test(arguments: 1...4) func `changes one by one give what a full compilation gives`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(4))) func `changes one by one give what a full compilation gives`(seed: UInt64) throws {
     let texts: [String] =
       Self.secondServices + [
         Self.service("a", "{app: a}"), Self.service("a", "{kind: vm}"), Self.service("c", "{tier: front}"),

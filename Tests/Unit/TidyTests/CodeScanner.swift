@@ -19,7 +19,7 @@ struct CodeScanner {
   static func lines(of source: [UInt8]) -> [Substring] {
     var scanner = CodeScanner(bytes: source)
     scanner.run()
-    return String(decoding: scanner.kept, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
+    return pieces(of: scanner.kept, between: "\n")
   }
 
   private init(bytes: [UInt8]) {
@@ -101,4 +101,15 @@ struct CodeScanner {
   }
 
   private func follows(_ text: String) -> Bool { bytes[at...].starts(with: text.utf8) }
+}
+
+/// Includes the empty ones. Without the optimiser, `split` takes a minute for the source tree.
+func pieces(of text: [UInt8], between separators: String) -> [Substring] {
+  var copy = text + [0]
+  return copy.withUnsafeMutableBytes { bytes in
+    var rest = bytes.baseAddress?.assumingMemoryBound(to: CChar.self)
+    var found: [Substring] = []
+    while let piece = strsep(&rest, separators) { found.append(Substring(String(cString: piece))) }
+    return found
+  }
 }

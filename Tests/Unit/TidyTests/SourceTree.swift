@@ -11,18 +11,18 @@ struct SourceFile: Sendable, CustomTestStringConvertible {
   /// Lines without comments and texts, so that only code is judged; the numbers start at 1.
   let code: [(number: Int, text: Substring)]
   /// The whole file, as C has texts.
-  private let characters: [CChar]
+  private let characters: [UInt8]
 
   init(path: String, bytes: [UInt8]) {
     self.path = path
-    characters = bytes.map(CChar.init(bitPattern:)) + [0]
-    lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
+    characters = bytes + [0]
+    lines = pieces(of: bytes, between: "\n")
     code = CodeScanner.lines(of: bytes).enumerated().map { ($0 + 1, $1) }
   }
 
   /// Whether a text stands in it anywhere: thousands of lines need no further look.
   func has(_ text: String) -> Bool {
-    characters.withUnsafeBufferPointer { $0.baseAddress.map { strstr($0, text) != nil } ?? false }
+    strstr(characters, text) != nil
   }
 
   /// The target it belongs to: `Proxy`, `TrafficTests`.
@@ -35,6 +35,7 @@ struct SourceFile: Sendable, CustomTestStringConvertible {
   /// The modules that this file imports.
   var imports: [(number: Int, module: String)] {
     code.compactMap { number, text in
+      guard strstr(String(text), "import ") != nil else { return nil }
       let words = text.split(separator: " ")
       guard let keyword = words.firstIndex(of: "import"), words[..<keyword].allSatisfy(Self.importModifiers.contains),
         words.count > keyword + 1

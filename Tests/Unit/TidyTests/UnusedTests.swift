@@ -1,3 +1,4 @@
+import Glibc
 import Testing
 
 /// Declarations that nothing in Sources uses. Found by words, so a name that something else has as well hides one.
@@ -57,9 +58,12 @@ import Testing
 
   private static func words(_ files: [SourceFile]) -> [Substring: Int] {
     var counts: [Substring: Int] = [:]
+    let separators = String(decoding: (1...127).filter { !isPartOfName($0) }, as: UTF8.self)
     for file in files {
-      for line in file.code {
-        for word in line.text.utf8.split(whereSeparator: { !isPartOfName($0) }) { counts[Substring(word), default: 0] += 1 }
+      var text = Array(file.code.map(\.text).joined(separator: " ").utf8CString)
+      text.withUnsafeMutableBufferPointer { characters in
+        var rest = characters.baseAddress
+        while let word = strtok_r(nil, separators, &rest) { counts[Substring(String(cString: word)), default: 0] += 1 }
       }
     }
     return counts

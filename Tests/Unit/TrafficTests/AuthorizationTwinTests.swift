@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Primitives
 import SnapshotModel
+import TestSupport
 import Testing
 
 @testable import MeshCompiler
@@ -18,7 +19,7 @@ import Testing
   @Test func `compiled policies decide as their text reads`() throws {
     let world = try World()
     var counts = (allowed: 0, total: 0)
-    for seed in Self.seeds {
+    for seed in sampled(Self.seeds) {
       var random = Draws(generator: SeededGenerator(seed: seed))
       let text = (0..<random.number(1...5)).map { random.policy($0) }.joined()
       let (access, naive) = try world.read(text)

@@ -2,6 +2,7 @@ import MeshCompiler
 import MeshObjects
 import Primitives
 import SnapshotModel
+import TestSupport
 import Testing
 import Traffic
 
@@ -79,7 +80,7 @@ import Traffic
   }
 
   @Test func `within one object the first match wins`() throws {
-    for seed in 0..<200 as Range<UInt64> {
+    for seed in sampled(0..<UInt64(200)) {
       var random = SeededGenerator(seed: seed)
       let objects: [[Rule]] = (0...random.index(below: 3)).map { object in
         (0...random.index(below: 4)).map { rule in

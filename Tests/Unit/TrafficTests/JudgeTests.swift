@@ -1,4 +1,5 @@
 import Primitives
+import TestSupport
 import Testing
 
 @testable import Inspection
@@ -52,7 +53,7 @@ import Testing
     var random = SeededGenerator(seed: 1)
     // Where nearly none is taken back, only many releases tell 1 % from chance.
     let releases = cell.canary == cell.primary ? 1_000 : 200
-    for (rate, expected) in zip([1.0, 10, 100], cell.takenBack) {
+    for (rate, expected) in sampled(zip([1.0, 10, 100], cell.takenBack)) {
       let takenBack = (0..<releases).count { _ in isTakenBack(cell, rate: rate, &random) }
       #expect(expected.contains(100 * Double(takenBack) / Double(releases)), "\(takenBack) of \(releases) at \(rate) a second")
     }

@@ -3,6 +3,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 import Telemetry
+import TestSupport
 import Testing
 
 @testable import Inspection
@@ -162,7 +163,7 @@ import Testing
   }
 
   /// From the calls over the record, the suggestion, its YAML, the checks of `apply` and the compiler to the decision.
-  @Test(arguments: 1...6 as ClosedRange<UInt64>) func `what is suggested admits every call that was seen`(seed: UInt64) throws {
+  @Test(arguments: sampled(1...UInt64(6))) func `what is suggested admits every call that was seen`(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     var metrics = RequestMetrics()
     var record = CallRecord(seed: seed)

@@ -1,6 +1,7 @@
 import Primitives
 import Simulation
 import SnapshotModel
+import TestSupport
 import Testing
 
 @testable import Traffic
@@ -156,7 +157,7 @@ private let loads: [(name: String, rate: Load)] = [
 ]
 
 @Test(arguments: loads.indices) func `nodes together let through what the limit says, wherever the load is`(index: Int) {
-  for seed in 1...3 as ClosedRange<UInt64> {
+  for seed in sampled(1...UInt64(3)) {
     let mesh = LimitedMesh(seed: seed, limit: 100, windows: 8, rate: loads[index].rate)
     #expect(mesh.admitted.allSatisfy { (95...105).contains($0) }, "\(loads[index].name), seed \(seed): \(mesh.admitted)")
     // Most requests are decided at once.
@@ -166,7 +167,7 @@ private let loads: [(name: String, rate: Load)] = [
 }
 
 @Test(arguments: loads.indices) func `a budget outlives the node that keeps it`(index: Int) {
-  for seed in 1...4 as ClosedRange<UInt64> {
+  for seed in sampled(1...UInt64(4)) {
     let death = Duration.milliseconds(2000 + Int(seed) * 225)
     // The load of a node that dies goes to the others.
     let mesh = LimitedMesh(seed: seed, limit: 100, windows: 5, death: death) { node, time in
@@ -177,7 +178,7 @@ private let loads: [(name: String, rate: Load)] = [
 }
 
 @Test(arguments: loads.indices) func `a mesh that is too busy to lend in time lets nobody in for that`(index: Int) {
-  for seed in 1...3 as ClosedRange<UInt64> {
+  for seed in sampled(1...UInt64(3)) {
     let mesh = LimitedMesh(
       seed: seed, limit: 100, windows: 8, delays: .milliseconds(20)...(.milliseconds(400)), rate: loads[index].rate)
     #expect(mesh.admitted.allSatisfy { $0 <= 150 }, "\(loads[index].name), seed \(seed): \(mesh.admitted)")
