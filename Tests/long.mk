@@ -12,6 +12,13 @@ rings: $(BUILT) ## tests with real processes: RING=name, CASE=words, PROGRAM=pat
 commands-page: $(if $(BUILT),programs) ## write docs/reference/commands.md from the help: PROGRAM=path
 	scripts/package/manual $(if $(BUILT),$(UNOPTIMISED)/mesh-node,$(PROGRAM)) markdown >docs/reference/commands.md
 
+released-pages record: export PYTHONPATH := Tests/Processes/harness
+released-pages: $(BUILT) ## the last release's task pages and their test, against this program: CASE=words, PROGRAM=path
+	$(call python) -m released.pages $(PROGRAM) $(if $(CASE),-k "$(CASE)")
+
+record: $(BUILT) ## after a release, add what it offers to Tests/Support/Released
+	$(call python) -m released $(PROGRAM)
+
 tour: build ## run the scripted check of routing, faults and failover
 	scripts/test/tour $(RELEASE)/mesh-node
 

@@ -48,9 +48,13 @@ def has_these_sources(commit: str) -> bool:
     return git("diff", "--name-only", commit, "--", *INPUTS) == "" and git("ls-files", "--others", "--exclude-standard", *INPUTS) == ""
 
 
+def check_out(commit: str, tree: str) -> None:
+    subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "-C", ROOT, "archive", commit]), check=True)
+
+
 def build(commit: str, tree: str) -> str:
     print(f"building {commit}", flush=True)
-    subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "-C", ROOT, "archive", commit]), check=True)
+    check_out(commit, tree)
     subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_DEMO_BUILD": "1", "MESH_UNOPTIMISED": "1"}, check=True)
     return f"{tree}/.build/release/mesh-node"
 

@@ -10,7 +10,6 @@ import subprocess
 from collections.abc import Iterator
 
 import pytest
-import released_help
 from fault_lab import build_library
 from mesh import Mesh
 from paths import ROOT
@@ -29,17 +28,6 @@ def mesh(mesh_node: str) -> Iterator[Mesh]:
         mesh.start()
         mesh.command("apply", "--wait", "-f", str(ROOT / "Sources/BookinfoDemo/Config"))
         yield mesh
-
-
-def test_every_released_command_line_is_parsed(mesh_node: str) -> None:
-    lines = released_help.RECORD.read_text().splitlines()
-    assert len(lines) > 200
-    for line in lines:
-        # The whole line is parsed before --help is answered.
-        words = shlex.split(line)
-        done = run(mesh_node, *words, "--help", "--all")
-        names = " ".join(re.findall(r"^(?:usage|aliases): (.*)", done.stdout, re.MULTILINE))
-        assert done.returncode == 0 and words[0] in re.split("[ ,]", names), (line, done.stderr)
 
 
 def test_the_reference_is_that_of_the_help(mesh_node: str) -> None:

@@ -1,10 +1,13 @@
 """Upgrades three nodes one by one under load, and changes the configuration while versions are mixed. Then hardens the cluster."""
 
 import contextlib
+import json
+import pathlib
+import shutil
 import subprocess
 
 import pytest
-from mesh import eventually
+from mesh import Mesh, eventually
 from replaceable import ReplaceableMesh
 from steady_load import ROUTES, Load, answers
 
@@ -32,10 +35,10 @@ def harden(program, mesh, *options):
 
 
 def change_through_each_node(mesh):
-    for node in NODES:
+    for node in mesh.addresses:
         revision = mesh.json("status", node=node)["revision"]
         mesh.apply(ROUTES.replace("http: [{", f"http: [{{name: after-{revision}, "), node=node)
-        assert all(mesh.json("status", node=other)["servedRevision"] > revision for other in NODES)
+        assert all(mesh.json("status", node=other)["servedRevision"] > revision for other in mesh.addresses)
 
 
 @pytest.mark.step
@@ -83,3 +86,29 @@ def test_an_upgraded_node_shuts_another_out_under_a_leader_of_the_last_release(m
         assert "is shut out" in mesh.command("forget", "--force", unwanted, node=upgraded)
         for node in (upgraded, leader):
             eventually(lambda node=node: len(authorities(node)) == 2, f"{node} trusts two nodes")
+
+
+def test_the_data_and_the_backup_of_a_lone_node_open(mesh_node, last_release):
+    """Unlike the other cases, this takes a --from of any age."""
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "kept"}, "stringData": {"key": "value"}}
+    with Mesh(last_release, nodes=1) as mesh:
+        mesh.start()
+        mesh.apply(ROUTES, secret)
+        # Each leads to a later format, in the versions that have it.
+        for line in "token create", "rotate-join-secret", "kubeconfig", "site domain shop.test", "harden --yes":
+            mesh.attempt(*line.split())
+        before = mesh.json("get", "vs")
+        mesh.command("backup", "old.backup")
+        mesh.program = mesh_node
+        for is_restored in False, True:
+            mesh.kill("n1")
+            if is_restored:
+                shutil.rmtree(f"{mesh.directory}/.mesh/n1")
+                file = pathlib.Path(mesh.cluster_file)
+                file.write_text(json.dumps(json.loads(file.read_text()) | {"cluster": "restored"}))
+                assert not mesh.json("restore", "old.backup").get("unopenedSecrets")
+            mesh.start_node("n1")
+            eventually(lambda: mesh.is_ready("n1"), "the node is ready", 120)
+            assert [item["spec"] for item in mesh.json("get", "vs")["items"]] == [item["spec"] for item in before["items"]] != []
+            assert [change["action"] for change in mesh.json("apply", "-f", "-", stdin=json.dumps(secret))["changes"]] == ["unchanged"]
+            change_through_each_node(mesh)

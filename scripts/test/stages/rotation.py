@@ -32,7 +32,8 @@ GROUPS: tuple[Group, ...] = (
     Group("compose", ("compose",), lanes=2),
     Group("debian-13", ("build_debian_13",)),
     Group("debian-testing", ("build_debian_testing",)),
-    Group("diagnosis", ("diagnosis",), lanes=2),
+    # Alone: on a starved machine, `top` rightly finds other faults than those that the ring has made.
+    Group("diagnosis", ("diagnosis",), lanes=6),
     Group("docker-26", ("compose",), ("--docker=26",), lanes=2),
     Group("engines", ("engines",)),
     Group("envoy-policies", ("xds_authorization",)),

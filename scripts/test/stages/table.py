@@ -80,8 +80,8 @@ def in_turn(group: rotation.Group) -> Stage:
     return dataclasses.replace(stage, command=command, remarks=(f"in turn: {' '.join(group.rings)}",))
 
 
-def after(stage: Stage, name: str) -> Stage:
-    return dataclasses.replace(stage, after=(*stage.after, name))
+def after(stage: Stage, *names: str) -> Stage:
+    return dataclasses.replace(stage, after=(*stage.after, *names))
 
 
 # Of the stages that can start, the first does. So the long ones come first.
@@ -109,8 +109,7 @@ PREPARATIONS = [
 ]
 
 LONG = [
-    # It replaces the program that the suites of `make test` run.
-    Stage("debug", "build", ["make", "-s", "debug"], after=tuple(stage.name for stage in TEST)),
+    Stage("debug", "build", ["make", "-s", "debug"]),
     Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
     suites("mutated-inputs", "--filter", MUTATED_INPUTS),
     Stage("package", "compute", ["scripts/package/release", PROGRAM, ".build/package"], needs=("release",)),
@@ -120,6 +119,7 @@ LONG = [
     *map(in_turn, TURN),
     ring("guards", "guards", "guard_properties", "expose_properties", "--seed=1"),
     ring("task-pages", "task_pages", "fields_page", "gateways"),
+    shipped("released-pages", "make", "-s", "released-pages", f"PROGRAM={PROGRAM}"),
     ring("first-minutes", "demo", "failover", "stopping", "command_line"),
     ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
     ring("acme"),
@@ -132,6 +132,7 @@ LONG = [
     ring("reload"),
     ring("unnoticed"),
     ring("explain", "explain_properties", "--seed=1"),
+    ring("released"),
     ring("lasting"),
     ring("releases"),
     ring("xds"),
@@ -153,8 +154,9 @@ LONG = [
 
 MAKE_TEST = Stage("test", "tier", ["make", "-s", "test", "STAGES="], after=("packages",), remarks=("its own table stands above",), is_echoed=True)
 
-# The stages that can be chosen by name.
-STAGES = [*PREPARATIONS, MAKE_TEST, *(after(stage, "packages") for stage in TEST), *LONG,
+# The stages that can be chosen by name. The long ones wait, since `debug` replaces the program that the suites of `make test` run.
+STAGES = [*PREPARATIONS, MAKE_TEST, *(after(stage, "packages") for stage in TEST),
+          *(after(stage, *(short.name for short in TEST)) for stage in LONG),
           *(in_turn(group) for group in rotation.GROUPS if group not in TURN)]
 ALIASES: dict[str, list[str]] = {"in-turn": [group.name for group in TURN]}
 

@@ -53,7 +53,7 @@ def test_a_stage_is_chosen_with_its_needs():
 def test_stages_wait_only_for_earlier_ones(stages):
     names = [one.name for one in stages]
     for index, one in enumerate(stages):
-        assert set(one.needs + one.after) <= {*names[:index], *(inner.name for inner in table.TEST if stages is table.CI)}, one.name
+        assert set(one.needs + one.after) <= set(names[:index]), one.name
 
 
 def test_make_ci_runs_make_test_and_then_every_other_stage():
