@@ -1,6 +1,7 @@
 """Hosts that 0.3.0 has exposed, in both of its forms, after the upgrade and after their next `expose`."""
 
 import concurrent.futures
+import json
 import os
 import threading
 
@@ -102,3 +103,14 @@ def test_a_repeated_command_leaves_an_edited_host_as_it_is(mesh_node, tmp_path):
             code, said = lab.expose(line)
             assert code == 1 and "cannot carry over the field retries" in said, said
         assert lab.command("export") == before
+        # Each edit takes a guard from the host, so the command may not say that all is in place.
+        for kind, ending, namespace, old, new in (
+                ("authorizationpolicy", "sources", "istio-system", '"8443"', '"9443"'),
+                ("authorizationpolicy", "sources", "istio-system", "ingressgateway", "other"),
+                ("securitypolicy", "login", "default", f'"{route["metadata"]["name"]}"', '"door"'),
+                ("envoyfilter", "rate", "istio-system", '"numerator": 100', '"numerator": 0'),
+                ("envoyfilter", "body", "istio-system", A, B)):
+            policy = json.dumps(lab.json("get", kind, f"{route['metadata']['name']}.{ending}", "-n", namespace))
+            lab.apply(policy.replace(old, new))
+            assert lab.expose(lines[0])[0] == 1, (ending, new)
+            lab.apply(policy)

@@ -76,8 +76,7 @@ public struct ExposureChange: Sendable {
     return host.keys.filter { own($0) != nil && !shared.contains($0) }
   }
 
-  /// False if the host has edits that cannot be carried over.
-  mutating func move(_ host: ExposedHost) -> Bool {
+  mutating func move(_ host: ExposedHost) -> IstioHostMove {
     let move = IstioHostMove(host, among: objects)
     refusals += move.obstacles.removingRepeats().map {
       "\(host.host) moves to the Gateway API, and expose cannot carry over \($0); "
@@ -90,19 +89,18 @@ public struct ExposureChange: Sendable {
       obsolete.append(key)
       objects[key] = nil
     }
-    return move.obstacles.isEmpty
+    return move
   }
 
-  /// Versions write the filter of one limit differently, so limits count by their options.
   func hasSameEffect(as other: ExposureChange) -> Bool {
-    func texts(_ change: ExposureChange) -> [ObjectKey: [UInt8]] {
-      let documents = change.written.filter { $0.key.kind != .envoyFilter }
-      return documents.reduce(into: [:]) {
-        $0[$1.key] = YAMLParser.parse(Array($1.text.utf8)).documents.first.map(JSONText.canonical)
+    func essence(_ document: Document) -> [[UInt8]] {
+      YAMLParser.parse(Array(document.text.utf8)).documents.map { tree in
+        // The rate limit of 0.3.0 has no Retry-After.
+        let filter: ArraySlice<String> = ["spec", "configPatches", "patch", "value", "typed_config"]
+        return JSONText.canonical(tree.changing(filter) { $0.setting("response_headers_to_add", to: nil) })
       }
     }
-    func options(_ change: ExposureChange) -> [[String]] { ExposedHost.all(among: Array(change.objects.values)).map(\.options) }
-    return refusals == other.refusals && texts(self) == texts(other) && options(self) == options(other)
+    return refusals == other.refusals && Set(written.map(essence)) == Set(other.written.map(essence))
   }
 
   /// Drops the ServiceEntries of `expose` that no route leads to any more.

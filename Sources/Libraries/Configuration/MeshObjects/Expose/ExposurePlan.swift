@@ -37,14 +37,14 @@ public struct ExposurePlan: Sendable {
     // The Certificate is the same in both APIs.
     write(fresh.filter { $0.key.kind == .certificate }, for: exposure, at: host)
     var unmoved = change
-    let isStuck = present.map { $0.isIstio && !change.move($0) } ?? false
+    let move = present.flatMap { $0.isIstio ? change.move($0) : nil }
     let moved = change
     write(fresh.filter { $0.key.kind != .certificate }, for: exposure, at: host)
     addPolicies(of: exposure, at: host)
     // A script that repeats its command needs no move.
-    guard isStuck, change.hasSameEffect(as: moved) else { return }
+    guard let move, !move.obstacles.isEmpty, !move.mendsPolicy, change.hasSameEffect(as: moved) else { return }
     unmoved.secrets = change.secrets
-    unmoved.remarks.append("\(host) has these settings already, so its edited objects stay as they are")
+    unmoved.remarks.append("\(host) has these routes and policies already, so its edited objects stay as they are")
     change = unmoved
   }
 

@@ -11,6 +11,8 @@ struct IstioHostMove {
   private(set) var bridge: [Exposure.Document] = []
   /// The edits that have no counterpart here.
   private(set) var obstacles: [String] = []
+  /// An edit keeps a policy from a part of the host, which only the move would mend.
+  private(set) var mendsPolicy: Bool = false
   private let host: ExposedHost
 
   init(_ host: ExposedHost, among objects: [ObjectKey: MeshObject]) {
@@ -44,6 +46,7 @@ struct IstioHostMove {
     for policy in HostPolicy.allCases {
       guard let old = objects[policy.key(at: host.gateway)], Exposure.hasWritten(old) else { continue }
       add(policy, like: old)
+      if !isWhole(old.tree, among: objects) { mendsPolicy = true }
     }
   }
 
@@ -142,6 +145,24 @@ struct IstioHostMove {
   }
 
   // MARK: Policies
+
+  /// Whether the fields that the move replaces let a policy hold wherever the host is served.
+  private func isWhole(_ policy: YAMLNode, among objects: [ObjectKey: MeshObject]) -> Bool {
+    func values(_ tree: YAMLNode?, _ path: String...) -> Set<[UInt8]> {
+      Set(tree?.nodes(at: ["spec"] + path).map(JSONText.canonical) ?? [])
+    }
+    guard let gateway = objects[host.gateway], values(objects[host.route]?.tree, "gateways").count == 1 else { return false }
+    let ports = Set(HostListener.all(of: gateway).map { "\($0.port)" })
+    let selectors = values(policy, "selector", "matchLabels").union(values(policy, "workloadSelector", "labels"))
+    let isNamed = values(policy, "targetRefs").contains(JSONText.canonical(HostPolicy.target(host.gateway)))
+    let usual = YAMLNode.map([("istio", .text("ingressgateway"))])
+    let isSelected = selectors == values(gateway.tree, "selector") && selectors == [JSONText.canonical(usual)]
+    let names = policy.nodes(at: ["spec", "configPatches", "match", "listener", "filterChain", "sni"])
+    return (isNamed || isSelected) && names.allSatisfy { DocumentTree($0).text == host.host }
+      && policy.nodes(at: ["spec", "rules", "to", "operation"]).map { DocumentTree($0) }.allSatisfy {
+        ports.isSubset(of: $0["ports"].texts) && Set([host.host, "\(host.host):*"]).isSubset(of: $0["hosts"].texts)
+      }
+  }
 
   private mutating func add(_ policy: HostPolicy, like old: MeshObject) {
     let gateway = host.key(.kubernetesGateway)
