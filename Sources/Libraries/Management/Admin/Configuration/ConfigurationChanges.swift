@@ -52,7 +52,7 @@ struct ConfigurationChanges {
     let reply: ConfigReply
     do { reply = try await node.configuration.submit(change, deadline: deadline) } catch let error as MeshError {
       guard error.code == .tooLarge else { throw error }
-      throw AdminFailure(code: .tooLarge, message: "\(error.message): apply it in several parts")
+      throw AdminFailure(code: .tooLarge, message: "\(error.message): split it into several parts")
     }
     guard reply.isAccepted else {
       if !change.isDryRun || auditsDenial, let client, let denied = reply.denial(of: .user(uid: client.credentials.user)) {

@@ -1,3 +1,4 @@
+import Glibc
 import MeshObjects
 import Primitives
 import Traffic
@@ -106,16 +107,12 @@ enum Redaction {
   private static let signs = [
     "private key", "bearer", "basic ", "eyj", "@", "authorization", "cookie", "token", "jwt", "passw", "api", "secret",
     "private", "session", "?",
-  ].map { Array($0.utf8) }
+  ]
 
   private static func mayHide(_ line: ArraySlice<UInt8>) -> Bool {
-    line.indices.contains { start in
-      let first = ASCII.lowercased(line[start])
-      return signs.contains { sign in
-        sign[0] == first && line.endIndex - start >= sign.count
-          && sign.indices.allSatisfy { ASCII.lowercased(line[start + $0]) == sign[$0] }
-      }
-    }
+    let text = String(decoding: line, as: UTF8.self).lowercased()
+    // A zero would end the search.
+    return strlen(text) < text.utf8.count || signs.contains { strstr(text, $0) != nil }
   }
 
   private static func hidden(line: Substring) -> String {

@@ -12,6 +12,7 @@ struct ServiceDirectory {
   func services() async -> [ServiceInfo] {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return [] }
     let addresses = node.cluster.view.control.addresses
+    let clusters = Dictionary(grouping: snapshot.clusters) { $0.service }
     return snapshot.servicesInOrder.filter { !snapshot.services[$0].isUnlisted }.map { index in
       let service = snapshot.services[index]
       return ServiceInfo(
@@ -19,7 +20,7 @@ struct ServiceDirectory {
         ports: service.ports.map { "\($0.number)/\(service.declaration(of: $0).rawValue)" }
           + service.udpPorts.map { "\($0.number)/udp" },
         address: service.addresses.first ?? addresses[service.host].map { "\($0)" },
-        endpoints: endpoints(of: index, snapshot))
+        endpoints: endpoints(of: index, in: clusters[index] ?? [], snapshot))
     }
   }
 
@@ -45,11 +46,11 @@ struct ServiceDirectory {
   }
 
   /// Endpoints of every port, each address of a workload once.
-  private func endpoints(of service: Int, _ snapshot: MeshSnapshot) -> [EndpointInfo] {
+  private func endpoints(of service: Int, in clusters: [ClusterTable.Element], _ snapshot: MeshSnapshot) -> [EndpointInfo] {
     var seen: Set<String> = []
     var list: [EndpointInfo] = []
     let declared = snapshot.services[service].ports.map(\.number) + snapshot.services[service].udpPorts.map(\.number)
-    for cluster in snapshot.clusters where cluster.service == service && cluster.subset == nil {
+    for cluster in clusters where cluster.subset == nil {
       guard declared.isEmpty ? cluster.port == OtherPorts.number : declared.contains(cluster.port) else { continue }
       for endpoint in cluster.endpoints {
         let facts = endpoint.workload.map { snapshot.workloads[$0] }
