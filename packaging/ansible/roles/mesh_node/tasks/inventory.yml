@@ -6,11 +6,15 @@
 - name: Find this host's node in it
   vars:
     file: "{{ (mesh_node_text.content | b64decode).expandtabs() | from_yaml }}"
-    named: "{{ file.nodes | selectattr('name', 'equalto', mesh_node_named_options.node) | list }}"
-    local: "{{ file.nodes | selectattr('address', 'in', mesh_node_host_addresses) | list }}"
-  ansible.builtin.set_fact:
+    wanted: "{{ mesh_node_named_options }}"
+    candidates: >-
+      {{ file.nodes | selectattr('address', 'equalto', wanted.address) | list
+         + file.nodes | selectattr('address', 'in', mesh_node_host_addresses) | list
+         + file.nodes | selectattr('listen', 'defined') | selectattr('listen', 'in', mesh_node_host_addresses) | list }}
     # After a join, the other entries are the node's first contacts.
-    mesh_node_existing: "{{ (([] if file.joined | default(false) else named + local) + file.nodes) | first }}"
+    entries: "{{ file.nodes[:1] if file.joined | default(false) or file.nodes | length == 1 else candidates }}"
+  ansible.builtin.set_fact:
+    mesh_node_existing: "{{ (entries | selectattr('name', 'equalto', wanted.node) | list + entries + [{}]) | first }}"
 
 - name: Refuse a node that differs from the inventory
   vars:
