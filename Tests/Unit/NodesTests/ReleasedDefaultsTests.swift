@@ -26,9 +26,11 @@ import Testing
 
   @Test func `a key that is left out means what it meant in the releases`() throws {
     let record = try String(contentsOfFile: Repository.path("Tests/Support/Released/record.tsv"), encoding: .utf8)
+    let corrections = try String(contentsOfFile: Repository.path("Tests/Support/Released/corrections.json"), encoding: .utf8)
     let rows = record.split(separator: "\n").filter { $0.hasPrefix("cluster.json") }.map { $0.split(separator: "\t") }
     #expect(rows.count > 70)
-    for row in rows where row.count > 2 {
+    // Only a correction gives a key a second default.
+    for row in rows where row.count == 3 && !corrections.contains(#""cluster.json", "\#(row[1])""#) {
       let path = row[1].split(separator: ".")
       let given = try settings(with: "\(path[path.count - 1]): \(row[2])", in: path.count > 1 ? path[0] : "")
       let isSame = try given == settings(with: "", in: "")

@@ -24,7 +24,7 @@ FILES: dict[str, object] = {
 }
 # Each line can be repeated.
 WHOLE: list[str] = [
-    "status", "members", "roles", "services", "workloads", "certificates", "top", "history", "version", "gateway list", "ca", "sites",
+    "status", "check", "members", "roles", "services", "workloads", "certificates", "top", "history", "version", "gateway list", "ca", "sites",
     "token create", "token list", "trial list", "rollout status", "expose --list", "policy suggest", "policy check -f deny.json",
     "config listeners", "config routes", "config clusters", "config endpoints", "describe service web", "explain --from web http://web:9000/",
     "get vs", "get vs web", "get dr", "get vs absent", "get nothing", "backup whole.backup",
@@ -33,8 +33,9 @@ WHOLE: list[str] = [
     "rollback 99999", "forget n2", "forget absent", "drain absent", "undrain n2", "token revoke absent", "describe service absent",
     "explain --from web http://web:1/", "trial abort", "rollout abort web", "expose --remove absent.test", "members --absent", "absent",
 ]
-WITHOUT_QUORUM: list[str] = ["status", "members", "get vs", "backup lone.backup", "backup --local lone.backup", "apply --timeout 1s -f deny.json"]
-DOWN: list[str] = ["status", "members", "version", "apply -f route.json", "stop", "init"]
+WITHOUT_QUORUM: list[str] = ["status", "check", "members", "get vs", "backup lone.backup", "backup --local lone.backup",
+                             "apply --timeout 1s -f deny.json"]
+DOWN: list[str] = ["status", "check", "members", "version", "apply -f route.json", "stop", "init"]
 
 
 def outcome(mesh: Mesh, situation: str, line: str) -> set[Fact]:

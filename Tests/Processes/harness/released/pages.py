@@ -24,6 +24,8 @@ def correct(tree: pathlib.Path) -> None:
 
 
 def play(program: str, options: list[str]) -> int:
+    if os.path.basename(program) != "mesh-node" or not os.access(program, os.X_OK):
+        sys.exit(f"error: {program} is no program with the name mesh-node, by which the pages call it")
     with tempfile.TemporaryDirectory() as folder:
         earlier.check_out(earlier.commit_of(earlier.LAST_RELEASE), folder)
         tree = pathlib.Path(folder)

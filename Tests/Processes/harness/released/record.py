@@ -39,4 +39,6 @@ def corrections(part: str) -> list[dict]:
 
 def promised(*kinds: str) -> set[Fact]:
     corrected = {tuple(entry["fact"]) for entry in corrections("facts")}
-    return {fact for fact in parse(RECORD.read_text()) - corrected if fact[0] in kinds}
+    recorded = parse(RECORD.read_text())
+    assert corrected <= recorded, f"corrected, but never released: {corrected - recorded}"
+    return {fact for fact in recorded - corrected if fact[0] in kinds}

@@ -62,15 +62,19 @@ def metrics(tree: pathlib.Path) -> set[Fact]:
             shared = re.findall(rf"func {re.escape(function)}\(.*?help, [^\[]*(\[.*?\])", text, re.DOTALL)
             lists = [each for word in re.findall(r" (labels|names)\b", arguments) for each in re.findall(rf"let {word}\b.*= \[.*", text)]
             found |= facts("metric", name, re.findall(r'"([a-z_]+)"', " ".join([arguments, *shared, *lists])))
+        # These get their names from a beginning and several endings.
+        for beginning, labels in re.findall(r'name: "(envoy_\w+)\\\(name\)".*labelNames: (\[.*?\])', text):
+            found.update(*(facts("metric", beginning + ending, json.loads(labels)) for ending in re.findall(r'\(\s*"([a-z_]+)", "', text)))
     return found
 
 
 def fallbacks(tree: pathlib.Path) -> Iterator[tuple[pathlib.Path, str, str]]:
     """The literal values that the code takes for options that were not given."""
-    pattern = re.compile(r'\.(?:value|number|duration|port)\("([a-z-]+)"[^()]*\) \?\? (?:"([^"]+)"|\.seconds\((\d+)\)|([1-9]\d*))')
+    spellings = {r'\.value\("([a-z-]+)"\) \?\? "([^"]+)"': "", r'\.number\("([a-z-]+)"[^()]*\) \?\? (\d+)': "",
+                 r'\.duration\("([a-z-]+)"\)\S* \?\? (?:\.seconds\()?(?:.* : )?(\d+)': "s", r'\(arguments, "([a-z-]+)", \.(\w+)\)': ""}
     for path in tree.glob("Sources/mesh-node/**/*.swift"):
-        for option, text, seconds, number in pattern.findall(path.read_text()):
-            yield path, option, text or number or f"{seconds}s"
+        for pattern, unit in spellings.items():
+            yield from ((path, option, value + unit) for option, value in re.findall(pattern, path.read_text()))
 
 
 def everything(tree: pathlib.Path) -> set[Fact]:
