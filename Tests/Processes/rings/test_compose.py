@@ -319,6 +319,7 @@ def test_containers_start_without_the_node_and_without_the_package(site):
         said = host.text("systemctl restart docker; mesh-node container-runtime remove")
     assert "mesh-runc stays for" in said and host.text(DEFAULT_RUNTIME) == "runc"
     host.run("dpkg --purge mesh-node")
-    host.compose("shop", "stop")
-    host.compose("shop", "up -d --wait")
+    # Not api: soon after its own restart, Docker 28 can lose track of a stopped container with frequent health checks, even without the mesh.
+    assert host.text("docker inspect -f '{{.HostConfig.Runtime}}' shop-web-1") == "mesh"
+    host.run("docker restart shop-web-1")
     eventually(host.page, "the page is served without the mesh", 180)

@@ -11,15 +11,15 @@ import Testing
 /// Drawn policies, as text, and drawn calls: what is compiled of them decides as `NaivePolicies` reads them.
 @Suite struct AuthorizationTwinTests {
   /// `MESH_POLICY_SEEDS=1000000-1040000` draws other sets of policies than the usual ones, 25 calls for each.
-  private static let seeds: Range<UInt64> = {
+  private static let seeds: [UInt64] = {
     let parts = ProcessInfo.processInfo.environment["MESH_POLICY_SEEDS"]?.split(separator: "-").compactMap { UInt64($0) } ?? []
-    return parts.count == 2 && parts[0] < parts[1] ? parts[0]..<parts[1] : 0..<200
+    return parts.count == 2 && parts[0] < parts[1] ? Array(parts[0]..<parts[1]) : sampled(0..<200)
   }()
 
   @Test func `compiled policies decide as their text reads`() throws {
     let world = try World()
     var counts = (allowed: 0, total: 0)
-    for seed in sampled(Self.seeds) {
+    for seed in Self.seeds {
       var random = Draws(generator: SeededGenerator(seed: seed))
       let text = (0..<random.number(1...5)).map { random.policy($0) }.joined()
       let (access, naive) = try world.read(text)

@@ -43,9 +43,10 @@ COMMIT: str = subprocess.run("git rev-parse HEAD", shell=True, cwd=os.path.dirna
 
 
 def groups_in_turn() -> list[rotation.Group]:
-    """The groups that TURN names, or else that of this commit."""
-    names = os.environ.get("TURN", "").split() or [rotation.group_of(COMMIT).name]
+    """The groups that TURN or STAGES name, or else that of this commit."""
     known = [group.name for group in rotation.GROUPS]
+    names = os.environ.get("TURN", "").split() + [name for name in os.environ.get("STAGES", "").split() if name in known]
+    names = names or [rotation.group_of(COMMIT).name]
     if not set(names) <= {"all", *known}:
         raise SystemExit(f"error: TURN is 'all', or some of: {' '.join(known)}")
     return [group for group in rotation.GROUPS if group.name in names or "all" in names]
