@@ -110,7 +110,9 @@ def test_a_repeated_command_leaves_an_edited_host_as_it_is(mesh_node, tmp_path):
                 ("securitypolicy", "login", "default", f'"{route["metadata"]["name"]}"', '"door"'),
                 ("envoyfilter", "rate", "istio-system", '"numerator": 100', '"numerator": 0'),
                 ("envoyfilter", "body", "istio-system", A, B)):
-            policy = json.dumps(lab.json("get", kind, f"{route['metadata']['name']}.{ending}", "-n", namespace))
+            stored = lab.json("get", kind, f"{route['metadata']['name']}.{ending}", "-n", namespace)
+            del stored["metadata"]["resourceVersion"]
+            policy = json.dumps(stored)
             lab.apply(policy.replace(old, new))
             assert lab.expose(lines[0])[0] == 1, (ending, new)
             lab.apply(policy)
