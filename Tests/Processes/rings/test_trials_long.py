@@ -42,13 +42,14 @@ spec:
   selector: {app: db}
   ports: [{name: tcp, port: 9002}]
 """
-# Accepts connections, and opens tunnels to its own service through the proxy.
+# Opens tunnels to its own service through the proxy. It greets, since a connection that ends without an answer counts as failed.
 DATABASE_APP = """
-import os, socket, sys, threading, time, urllib.parse
+import contextlib, os, socket, sys, threading, time, urllib.parse
 server = socket.create_server((sys.argv[1], 9002))
 def serve():
     while True:
-        server.accept()[0].close()
+        with server.accept()[0] as client, contextlib.suppress(OSError):
+            client.sendall(b"hello")
 threading.Thread(target=serve, daemon=True).start()
 proxy = urllib.parse.urlsplit(os.environ["http_proxy"])
 while True:
