@@ -46,7 +46,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Certificate {{ $labels.namespace }}/{{ $labels.name }} is not issued, or has expired"
-          action: mesh-node certificates --acme
+          action: mesh-node cert list --acme
       - alert: MeshNodeRefusesClients
         expr: rate(mesh_proxy_connections_refused_total[5m]) > 0
         for: 5m

@@ -32,13 +32,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A certificate of {{ $labels.name }} on {{ $labels.node }} ends in {{ $value | humanizeDuration }}, and the mesh has not renewed it"
-          action: mesh-node certificates
+          action: mesh-node cert list
       - alert: MeshCertificateEnds
         expr: mesh_certificate_expiry_timestamp_seconds{kind!~"node|workload"} - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "The certificate {{ $labels.name }} ({{ $labels.kind }}) ends in {{ $value | humanizeDuration }}: renew it"
-          action: mesh-node certificates
+          action: mesh-node cert list
       - alert: MeshCertificateRenewalOverdue
         expr: >-
           max by (namespace, name) (mesh_acme_certificate_expiry_timestamp_seconds) - time() > 0
@@ -46,7 +46,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Certificate {{ $labels.namespace }}/{{ $labels.name }} is not renewed, and ends in {{ $value | humanizeDuration }}"
-          action: mesh-node certificates --acme
+          action: mesh-node cert list --acme
       - alert: MeshAuditLinesLost
         expr: increase(mesh_audit_lines_dropped_total[15m]) > 0
         labels: {severity: warning}
@@ -117,7 +117,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The site {{ $labels.site }} is silent, and its last update is {{ $value | humanizeDuration }} old"
-          action: mesh-node sites
+          action: mesh-node site list
       - alert: MeshServiceUnreachable
         expr: >-
           sum by (destination_service, response_flags)

@@ -43,6 +43,11 @@ bench-nodes: $(BUILT) ## what up to 1,000 real nodes cost: ONLY=scenes, NODES=n,
 bench-cluster: build ## membership beside serf, consensus beside etcd: MINUTES=n of starvation, ONLY=name (root)
 	$(call python) Tests/Benchmarks/nodes/cluster_bench.py $(RELEASE)/mesh-node $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ONLY),--only $(ONLY))
 
+bench-failover: build ## what a lost host costs, beside HAProxy, etcd and serf: ONLY=name, MINUTES=n of each strain (root)
+	@scripts/install/tools haproxy etcd serf
+	scripts/test/with-xds-clients Tests/Benchmarks/nodes/failover_bench.py $(RELEASE)/mesh-node $(if $(ONLY),--only $(ONLY)) \
+	  $(if $(MINUTES),--minutes $(MINUTES))
+
 overhead: load ## the CPU that authorization rules and tracing add to a request
 	$(call python) Tests/Benchmarks/Load/overhead.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 

@@ -1,5 +1,6 @@
 import Capture
 import Networking
+import Primitives
 
 /// The needs of this node's workloads at one moment.
 public struct WorkloadNeeds: Sendable {
@@ -9,6 +10,7 @@ public struct WorkloadNeeds: Sendable {
   public var forwards: [WorkloadKey: [PortForward]] = [:]
   public var captures: [WorkloadKey: NetworkCapture] = [:]
   public var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
+  public var containerNetworks: [WorkloadKey: [AddressBlock]] = [:]
   public var users: [WorkloadKey: WorkloadUsers] = [:]
   /// The identities, each with the workload that shows that this node hosts it.
   public var accounts: [AccountKey: WorkloadKey] = [:]

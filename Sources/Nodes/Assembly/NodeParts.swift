@@ -58,8 +58,7 @@ struct NodeParts {
       for line in try PrivateFiles.protect(directory) { log.warning(line) }
       storage = try NodeStorage(directory: directory, cluster: file.cluster.string, node: node.name)
       try Departed.check(storage, node.name, options)
-      // Says whose directory this is, for people and for the demo's clean-up.
-      let owner = Array("{\"cluster\": \"\(file.cluster)\", \"node\": \"\(node.name)\"}\n".utf8)
+      let owner = file.ownerMark(of: node)
       // A node that has run before starts on a full disk, too.
       if (try? readFile("\(directory)/node.json", bytesMax: owner.count)) != owner {
         try replaceFile("\(directory)/node.json", with: owner, mode: 0o600)

@@ -16,7 +16,7 @@ extension NodeRuntime {
   nonisolated var components: [any NodeComponent] { componentList.withLock { $0 } }
   nonisolated var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: parts.clock) }
   nonisolated var reachability: Reachability {
-    Reachability(cluster: cluster, system: system, log: log, unreached: proxy.unreachedNodes) { await self.isStopping }
+    Reachability(cluster: cluster, system: system, log: log, peers: proxy.peers) { await self.isStopping }
   }
 
   /// All that the node does in the background. Within a phase, components start in this order.
@@ -54,7 +54,7 @@ extension NodeRuntime {
       BackgroundJob { await ControlKeyFile(in: self.parts.directory).follow(self.cluster) },
       ReplacedProcessWatch(replaced: features.replaced),
       StoppedUnitWatch(snapshots: snapshots, units: features.attachedUnits),
-      CaptureWatch(rules: features.hostCapture, workloads: workloads),
+      CaptureWatch(rules: features.hostCapture, workloads: workloads, snapshots: snapshots),
       PortOwnerQuestions(owners: proxy.portOwners, system: system),
       AttachmentProblems(reports: adminState.attachments),
       BackgroundJob(.accepting) { await self.followGrant() },

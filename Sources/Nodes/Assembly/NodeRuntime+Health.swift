@@ -45,8 +45,8 @@ extension NodeRuntime {
       if proxy.fileSupply == .exhausted { problems.append(Problem(.outOfFiles, OpenFiles.shortage, severity: .notReady)) }
       guard let serving = await snapshots.serving else { return problems + [starting("the proxy has no snapshot yet")] }
       let view = cluster.view
-      if serving.snapshot.revision == 0, view.raft.leader == nil {
-        problems.append(starting("no configuration is known and the voters have no leader"))
+      if !serving.hasClusterState {
+        problems.append(starting("no configuration is known yet, so this node carries no calls"))
       }
       // Earlier versions left UDP listeners closed, so another program may have such a port, and an upgrade must not stop at that.
       problems += serving.listeners.filter { !$0.listener.isUDP }.compactMap(\.error).map {

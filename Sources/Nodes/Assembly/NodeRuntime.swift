@@ -104,7 +104,7 @@ actor NodeRuntime {
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
     adminState = AdminState(
       meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, features: features,
-      directory: parts.directory)
+      directory: parts.directory, demoDirectory: file.isRunByDemo ? file.demoDirectory : nil)
     modules = parts.modules(system, cluster, reach, for: proxy, on: loop)
     borrowedSecrets = SecretBorrower(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })

@@ -1,29 +1,56 @@
 import CLinux
+import Cluster
 import Glibc
 import Membership
 import Networking
 import Primitives
 
 extension ClusterFile {
-  /// The node that runs on a host, as far as its addresses and what is on its disk tell.
+  /// The node that runs on a host. The disk says which, and the addresses decide only among several or at the first start.
   ///
-  /// Loopback addresses are every host's. Behind a translated address only the data directory tells; where nothing does, it is the
-  /// first of the file.
+  /// Loopback addresses are every host's. Where nothing tells, it is the first of the file.
   public func node(onHostWith addresses: Set<String>, hasData: (Node) -> Bool) -> Node {
     // The others in such a file are of the day of the join, and this host may have one of their addresses by now.
     if hasJoined, hasData(nodes[0]) { return nodes[0] }
-    let here = nodes.filter { !addresses.isDisjoint(with: $0.hosts.all) || $0.address.hasPrefix("127.") }
-    let candidates = here.isEmpty ? nodes : here
-    return candidates.first(where: hasData) ?? candidates[0]
+    let stored = nodes.filter(hasData)
+    let candidates = stored.isEmpty ? nodes : stored
+    return candidates.first { !addresses.isDisjoint(with: $0.hosts.all) || $0.address.hasPrefix("127.") } ?? candidates[0]
   }
 
   /// In the network namespace of the calling thread.
   public static var interfaceAddresses: [String] { addressesOfThisHost().sorted() }
 
   /// The node that runs on this host.
-  public var nodeOfThisHost: Node {
-    node(onHostWith: Self.addressesOfThisHost()) { access(dataDirectory(of: $0), F_OK) == 0 }
+  public var nodeOfThisHost: Node { node(onHostWith: Self.addressesOfThisHost(), hasData: hasData) }
+
+  /// The node for a first start in a folder that several hosts share, where another host runs the node that the disk names.
+  public var nodeBesideOtherHost: Node? {
+    let stored = nodeOfThisHost
+    let addressed = node(onHostWith: Self.addressesOfThisHost()) { _ in false }
+    guard !hasJoined, stored.name != addressed.name,
+      addressed.socketAddresses(port: ports.link).allSatisfy({ (try? Listener.checkAvailable($0)) != nil })
+    else { return nil }
+    return (try? DirectoryLock(directory: dataDirectory(of: stored))) == nil ? addressed : nil
   }
+
+  /// The content of `node.json`, which says whose a data directory is.
+  func ownerMark(of node: Node) -> [UInt8] { Array("{\"cluster\": \"\(cluster)\", \"node\": \"\(node.name)\"}\n".utf8) }
+
+  /// All nodes may have the same path, and a user may be unable to look into it.
+  private func hasData(_ node: Node) -> Bool {
+    let directory = dataDirectory(of: node)
+    return (try? readFile("\(directory)/node.json", bytesMax: 1_024)).map { $0 == ownerMark(of: node) } ?? fileExists(directory)
+  }
+
+  /// The command that starts a node on this host.
+  public func startCommand(of node: String) -> String {
+    path == InstalledNode.clusterFile ? "sudo systemctl start mesh-node" : "mesh-node start --node \(node)"
+  }
+
+  /// Exists while `mesh-node demo` runs this file's nodes. They then share their ports with it, and their dashboard's sessions.
+  public var demoDirectory: String { resolved(".mesh/demo") }
+
+  var isRunByDemo: Bool { nodes[0].address.hasPrefix("127.") && fileExists(demoDirectory) }
 
   /// Says so if nothing ties `nodeOfThisHost` to this host.
   public var hostMismatch: String? {

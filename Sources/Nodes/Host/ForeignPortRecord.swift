@@ -9,6 +9,7 @@ enum ForeignPortRecord {
 
   /// A reload forgets them: that is how an operator hands a port over at once.
   static func attach(to ports: ForeignPorts, _ parts: NodeParts) {
+    if parts.file.isRunByDemo { ports.allowSharing() }
     if parts.options.isReload { parts.storage.set(fact, nil) }
     let stored = parts.options.isReload ? nil : try? parts.storage.value(fact)
     let addresses = (stored ?? []).split(separator: ASCII.newline).compactMap {

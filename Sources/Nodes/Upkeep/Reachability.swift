@@ -3,6 +3,7 @@ import Cluster
 import Controllers
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import Problems
 import Proxy
@@ -14,7 +15,7 @@ struct Reachability: NodeComponent {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
   let log: NodeLog
-  let unreached: UnreachedNodes
+  let peers: PeerTable
   /// A node that stops closes its mesh port before it leaves.
   let isStopping: @Sendable () async -> Bool
   var startPhase: StartPhase { .established }
@@ -48,14 +49,10 @@ struct Reachability: NodeComponent {
   }
 
   private func tellUnreachedNodes() async {
-    let addresses = unreached.take()
-    guard !addresses.isEmpty else { return }
-    let nodes = cluster.view.members.filter { member in
-      member.state == .alive
-        && member.hosts.all.contains { addresses.contains(AddressForm.hostPort($0, cluster.local.meshPort)) }
-    }
+    let nodes = peers.outages(at: EventLoop.monotonicNow())
+    guard !nodes.isEmpty else { return }
     // A node of an earlier version does not know the call.
-    _ = await askAll(nodes.shuffled().prefix(MembershipLimits.witnessesMax).map(\.name)) { node in
+    _ = await askAll(Array(nodes.shuffled().prefix(MembershipLimits.witnessesMax))) { node in
       try? await RemoteCall.with(timeout: .seconds(1)) { try await ReachabilityActor.on(node, using: system).doubt() }
     }
   }

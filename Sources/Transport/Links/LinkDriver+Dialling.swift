@@ -50,13 +50,13 @@ extension LinkDriver {
     }
   }
 
-  func dial(_ node: NodeName, isReplacement: Bool = false) {
+  func dial(_ node: NodeName, at found: SocketAddress? = nil, isReplacement: Bool = false) {
     guard !isClosing, peers[node]?.dial == nil, isReplacement || peers[node]?.link == nil else { return }
     with(node) { peer in
       loop.cancel(peer.redial)
       peer.redialAt = nil
     }
-    guard let address = shared.address(node) else { return dialFailed(node, "no address is known", nil) }
+    guard let address = found ?? shared.address(node) else { return dialFailed(node, "no address is known", nil) }
     do throws(SystemError) {
       let source = address.family == local.address.family ? local.address : local.secondAddress
       let socket = try Socket.connect(to: address, from: source?.sourceForDialling)
@@ -68,6 +68,13 @@ extension LinkDriver {
     } catch {
       dialFailed(node, error.description, address)
     }
+  }
+
+  /// Dials a peer that has answered at another one's address, as after hosts have swapped theirs. The new link proves its name.
+  func follow(_ node: NodeName, to address: SocketAddress) {
+    guard peers[node]?.link == nil, shared.address(node) != address else { return }
+    peers[node]?.dial?.finish(.goodbye("it has moved"))
+    dial(node, at: address)
   }
 
   func dialFailed(_ node: NodeName, _ text: String, _ address: SocketAddress?, refusal: LinkRejection? = nil) {

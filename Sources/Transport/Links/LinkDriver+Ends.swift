@@ -23,6 +23,11 @@ extension LinkDriver {
         return
       }
       dialFailed(node, reason, link.address, refusal: refusal)
+      if case .refusedHere(let own) = end, own.code == .identityMismatch, let found = own.node,
+        link.address == shared.address(node)
+      {
+        follow(found, to: link.address)
+      }
     } else if !link.isOutbound, case .failed = end {
       events(.failed(node: nil, address: link.address, text: reason))
     }

@@ -36,7 +36,10 @@ extension Command {
     let surveyor = HostSurveyor(
       client: try AdminClient(arguments), nodeAddress: IPAddress(node.address) ?? .any,
       namespace: arguments.value("namespace") ?? "default")
-    var plan = try AdoptionPlanner(surveyor.survey(), wishes, lookUp: IPAddress.siteAddresses).plan()
+    let survey = try surveyor.survey()
+    var planner = AdoptionPlanner(survey, wishes, lookUp: IPAddress.siteAddresses)
+    planner.probe = PortProbe(client: surveyor.client, survey: survey).exposures
+    var plan = try planner.plan()
     if format == .table { for line in plan.lines(isRun: arguments.flag("yes")) { Terminal.line(line) } }
     defer { if format != .table { try? show(plan, as: format) { _ in [] } } }
     guard arguments.flag("yes") else { return .done }
@@ -81,9 +84,11 @@ extension AdoptionPlan.Step {
   /// Returns when the workload is healthy and its HTTP ports respond again, so that no two applications are down at once.
   fileprivate func run(_ surveyor: HostSurveyor, timeout: Duration) async throws {
     guard kind == .container || kind == .project else {
-      let attacher = try UnitAttacher(program, Arguments(Array(arguments.dropFirst()), for: .attach))
+      let attacher = try UnitAttacher(arguments[1], Arguments(Array(arguments.dropFirst()), for: .attach))
       let probes = possibleHTTPPorts.map(HTTPProbe.init).filter(\.getsResponse)
       try attacher.attach()
+      // The service of a socket unit may not have been needed yet.
+      if kind == .socket, !attacher.isActive { return }
       return try await attacher.restart(within: timeout, probes: probes)
     }
     try ChildProcess.output(of: ["/proc/self/exe"] + arguments)

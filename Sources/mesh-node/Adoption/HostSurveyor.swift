@@ -168,6 +168,7 @@ struct HostSurveyor {
         return program
       }
       if let first = networks[network] { program.obstacle = "shares the network of \(first), and is one workload with it" }
+      program.process = process
       networks[network] = networks[network] ?? container.name
       program.add(tcp: ProcessSockets.tables("tcp", of: "\(process)"), udp: ProcessSockets.tables("udp", of: "\(process)"))
       return program

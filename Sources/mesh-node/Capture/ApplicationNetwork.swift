@@ -48,7 +48,12 @@ final class ApplicationNetwork {
   func leadDatagrams(to targets: [IPAddress: IPAddress]) throws {
     guard rules.datagramTargets != targets else { return }
     rules.datagramTargets = targets
-    try nftables.load(rules.ruleset)
+    try nftables.load(rules.ruleset, after: rules.lastingTable)
+  }
+
+  /// The lasting table needs the route of the virtual addresses.
+  func removeRoutes() {
+    for routes in Routes.allCases where routes != .virtualAddresses || rules.datagramTargets.isEmpty { try? routes.remove() }
   }
 
   /// Resets the connections that wait to be accepted, and refuses further ones. Their clients would hang once the engine has taken

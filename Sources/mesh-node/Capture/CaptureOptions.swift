@@ -61,6 +61,7 @@ struct CaptureOptions {
     request.excludeInbound = inbound
     request.failClosed = failsClosed
     request.allPorts = GuardedPorts.inEnvironment == .all ? true : nil
+    request.ownsSockets = currentEnvironment()[GuardedPorts.socketsVariable].map { $0 == "true" }
     return request
   }
 }

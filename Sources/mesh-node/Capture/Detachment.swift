@@ -8,6 +8,7 @@ struct Detachment {
   let containers: [AttachedContainers]
   /// nil without a cluster file.
   let client: AdminClient?
+  let isOfAll: Bool
 
   /// Warns before it acts, and returns the lines of a report.
   func run() async throws -> [String] {
@@ -32,8 +33,15 @@ struct Detachment {
       guard let namespace = file.service?.namespace, let workload = file.workload else { continue }
       _ = try? client?.call(AdminAPI.detach, ["namespace": namespace, "workload": workload])
     }
+    let groups = units.flatMap(\.optionsFile.controlGroups)
     try AttachedUnit.detach(units)
     for attached in containers { try attached.detach() }
+    do {
+      // `detach --all` removes the whole table afterwards.
+      if !groups.isEmpty, !isOfAll { try HostFirewall.removeRefusals(of: groups) }
+    } catch {
+      throw CommandFailure("the ports stay closed: \(error)\nstart the node, or open all ports: mesh-node detach --all")
+    }
     for (namespace, name) in services + checked.emptied {
       if let warning = await client?.forgetDetached(name, in: namespace) { Terminal.warn(warning) }
     }

@@ -2,11 +2,13 @@ import Admin
 import Capture
 import Networking
 import Primitives
+import SnapshotModel
 
 /// `attach UNIT`, which `adopt` carries out too.
 struct UnitAttacher {
   private let unit: AttachedUnit
   private let facts: UnitFacts
+  private let sockets: [UnitFacts]
   private let arguments: Arguments
   private let workload: AttachOptions
   private let comparison: RestartComparison
@@ -15,10 +17,12 @@ struct UnitAttacher {
   init(_ name: String, _ arguments: Arguments) throws {
     var unit = try AttachedUnit(name)
     facts = try unit.resolve()
+    sockets = try unit.openSockets()
+    unit.sockets = sockets.map { $0["Id"] }
     workload = try AttachOptions(arguments, defaults: ["--service=\(unit.serviceName)"] + Self.socketDefaults(facts, arguments))
     // An HTTP server gains more from being withdrawn before it stops. A template has no start or stop to follow.
     let outlivesService = facts.leavesProcesses && workload.request.protocol == "tcp"
-    unit.isPersistent = unit.kind == .service && (outlivesService || unit.isTemplate)
+    unit.isPersistent = unit.kind == .service && (outlivesService || unit.isTemplate || !sockets.isEmpty)
     self.unit = unit
     self.arguments = arguments
     comparison = RestartComparison(
@@ -39,12 +43,12 @@ struct UnitAttacher {
         "on loopback it sees every caller as a local one; if it trusts those, attach it with --client-address caller")
     }
     lines.append(AttachedUnit.noteOnTimeouts)
-    if isNow, !unit.activeUnits.isEmpty {
+    if isNow, isActive {
       try await restart(within: RestartWatch.usualTimeout)
     } else {
       lines.append(nextStep)
     }
-    if let socket = facts.words("TriggeredBy").first(where: { $0.hasSuffix(".socket") }), request.port != 0 {
+    if sockets.isEmpty, let socket = facts.words("TriggeredBy").first(where: { $0.hasSuffix(".socket") }), request.port != 0 {
       lines.append("while it is stopped, no call of the mesh starts it; for that, detach it and attach \(socket)")
     }
     return lines
@@ -52,8 +56,13 @@ struct UnitAttacher {
 
   func attach() throws {
     try Self.tryFirewall()
+    if CaptureFeature.missesControlGroups {
+      Terminal.warn(
+        "this kernel does not match sockets by control group, so undeclared ports stay open; \(CaptureFeature.controlGroups.remedy)"
+      )
+    }
     var options = AttachedUnit.Options()
-    options.run = workload.run
+    options.run = workload.run + (arguments.value("protocol") == "tcp" ? ["--label=\(OtherPorts.opaqueLabel)=true"] : [])
     options.withdraw = workload.place + ["--namespace=\(request.namespace)", request.workloadName]
     options.failsClosed = try CaptureOptions(arguments).failsClosed
     try unit.attach(options)
@@ -65,13 +74,16 @@ struct UnitAttacher {
   func restart(within timeout: Duration, probes: [HTTPProbe] = []) async throws {
     let watch = RestartWatch(program: unit.unit, undo: unit.name, timeout: timeout)
     let client = try AdminClient(arguments)
-    let restarted = unit.activeUnits
+    let restarted = unit.activeUnits.isEmpty ? activeSockets : unit.activeUnits
     if restarted.isEmpty { throw watch.failure("does not run") }
     if unit.kind == .service { Terminal.errorLine("restarting \(restarted.joined(separator: ", ")) …") }
-    do { try unit.restart() } catch let failure as CommandFailure {
+    do { try unit.restart(reopening: unguardedSockets) } catch let failure as CommandFailure {
       throw watch.failure("did not restart: \(failure.message.split(separator: "\n").joined(separator: " "))")
     }
     guard unit.isRegistered else { throw watch.failure("is not captured yet; see: journalctl -u \(unit.workloadService)") }
+    if let socket = unguardedSockets.first {
+      throw watch.failure("leaves \(socket) open, as this systemd listens outside the unit; name its ports with --port")
+    }
     var silent = probes
     try await watch.wait {
       let states = try restarted.map { try Systemctl.property("ActiveState", of: $0) }
@@ -90,6 +102,21 @@ struct UnitAttacher {
       if case .mayLack(let ports) = verdict { return .doubtful(Self.words(onMissing: ports)) }
       return nil
     }
+  }
+
+  var isActive: Bool { !(unit.activeUnits + activeSockets).isEmpty }
+
+  private var activeSockets: [String] { sockets.filter { $0["ActiveState"] == "active" }.map { $0["Id"] } }
+
+  /// Those with a listener from outside the slice, which no declared port covers.
+  private var unguardedSockets: [String] {
+    let foreign = (ListenerTable.ofThisHost.entries() ?? []).filter { listener in
+      let isDeclared = request.ports.contains(listener.port) && listener.accepts(at: workload.address)
+      return !listener.address.isLoopback && !isDeclared
+        && !unit.optionsFile.controlGroups.contains { $0.contains(id: listener.controlGroup) }
+    }
+    let places = Set(foreign.map { SocketAddress.ip($0.address, port: $0.port) })
+    return sockets.filter { !places.isDisjoint(with: $0.listeners) }.map { $0["Id"] }.filter(activeSockets.contains)
   }
 
   /// A program that finds IPv6 closed goes on by IPv4.
@@ -111,7 +138,8 @@ struct UnitAttacher {
   /// A socket unit says where it listens.
   private static func socketDefaults(_ facts: UnitFacts, _ arguments: Arguments) -> [String] {
     let wanted = arguments.value("port") == nil ? nil : (try? WorkloadRequest(arguments, defaultService: ""))?.port
-    guard let address = facts.listeners.first(where: { wanted == nil || $0.port == wanted })?.ip else { return [] }
+    let addresses = facts.listeners.filter { wanted == nil || $0.port == wanted }.compactMap(\.ip)
+    guard let address = addresses.first(where: { wanted != nil && !$0.isLoopback }) ?? addresses.first else { return [] }
     let ports = facts.listeners.filter { $0.ip == address || $0.ip?.isUnspecified == true }.compactMap(\.port)
     return Set(ports).sorted().map { "--port=\($0)" } + (address.isUnspecified ? [] : ["--address=\(address)"])
   }
@@ -119,6 +147,9 @@ struct UnitAttacher {
   // MARK: Words
 
   private var nextStep: String {
+    if case let open = unguardedSockets, !open.isEmpty {
+      return "no policy applies to \(open.joined(separator: " and ")) until it listens anew; --now does that"
+    }
     if unit.hasPersistentRegistration {
       return "the new options hold after this, which ends its connections: systemctl restart \(unit.persistentService)"
     }

@@ -1,4 +1,5 @@
 import Capture
+import Networking
 import Primitives
 
 /// Writes and removes the files that make a systemd unit a workload.
@@ -21,6 +22,13 @@ extension AttachedUnit {
 
   /// systemd shows only instances of a template.
   private var shownService: String { isTemplate ? service.replacing("@.", with: "@mesh.") : service }
+
+  /// The service's socket units that listen for other hosts.
+  func openSockets() throws -> [UnitFacts] {
+    let triggers = Set(try Systemctl.facts(of: shownService).words("TriggeredBy") + [unit])
+    return try triggers.filter { (try? AttachedUnit($0))?.kind == .socket }.sorted().map(Systemctl.facts(of:))
+      .filter { $0.listeners.contains { $0.ip?.isLoopback == false } }
+  }
 
   func filters() throws -> UnitFilters {
     let facts = try Systemctl.facts(of: shownService)
@@ -87,9 +95,16 @@ extension AttachedUnit {
     }
   }
 
-  /// A socket stays open meanwhile, and a timer's job is not interrupted.
-  func restart() throws {
+  /// Other sockets stay open meanwhile, and a timer's job is not interrupted.
+  ///
+  /// - Parameter reopened: those that have to listen anew. systemd opens none whose service runs.
+  func restart(reopening reopened: [String]) throws {
     switch kind {
+    case _ where !reopened.isEmpty:
+      let running = try Systemctl.property("ActiveState", of: shownService) == "active" ? [service] : []
+      try Systemctl.run(["stop", "--job-mode=ignore-dependencies"] + reopened + running)
+      _ = try? Systemctl.run("restart", workloadService)
+      for unit in reopened + running { try Systemctl.run("start", unit) }
     case .service:
       // In one transaction, which keeps their order.
       try Systemctl.run(["restart"] + activeUnits + (isPersistent ? [persistentService] : []))

@@ -36,7 +36,7 @@ final class ClusterFileChoice: Sendable {
     switch choice {
     case .only: break
     case .local: Terminal.errorLine("note: using \(local); for this host's installed node, add --config \(installed)")
-    case .installed where command.fitsEitherCluster:
+    case .installed where command.fitsEitherCluster || DemoFiles.isDemos(local) && !command.traits.contains(.cleansUp):
       Terminal.errorLine("note: using \(installed), because no node of \(local) runs")
     case .installed:
       // The clean-up of a demo that has ended must not reach the installed cluster.

@@ -80,6 +80,8 @@ struct Command: Sendable {
   enum Trait: Sendable {
     /// It overwrites and stops nothing of a cluster, so it may go to the installed node while this folder's cluster is down.
     case fitsEitherCluster
+    /// People run it to clean up after a demo, so it never goes to the installed node in that one's place.
+    case cleansUp
     /// It has never accepted them, so no script relies on that.
     case refusesOptionsOfOtherSubcommands
   }

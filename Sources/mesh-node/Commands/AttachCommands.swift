@@ -81,7 +81,9 @@ extension Command {
     let containers = isAll ? AttachedContainers.all : selectors.map(AttachedContainers.init)
     for unit in units { try unit.requireAttached() }
     for attached in containers { try attached.requireAttached() }
-    var lines = try await Detachment(units: units, containers: containers, client: try? AdminClient(arguments)).run()
+    var lines = try await Detachment(
+      units: units, containers: containers, client: try? AdminClient(arguments), isOfAll: arguments.flag("all")
+    ).run()
     if isAll {
       let isClean = try HostFirewall.removeLeftovers()
       lines.append(

@@ -23,7 +23,7 @@ extension Command {
     let client = try AdminClient(arguments)
     let process = pid_t(try arguments.number("pid", in: 1...UInt64(pid_t.max)) ?? 0)
     let container = try CapturedContainer(of: process, WorkloadRequest(arguments), options.exclusions, for: client)
-    defer { for routes in Routes.allCases { try? routes.remove() } }
+    defer { container.network.removeRoutes() }
     return try WorkloadSupervisor(
       client: client, request: container.request, command: [], user: nil, stopTimeout: .zero, workloadSocket: "",
       network: container.network, container: container

@@ -27,7 +27,7 @@ extension ClusterFile {
   func chosenNode(_ arguments: Arguments) throws -> Node {
     guard let name = arguments.namedNode else {
       if let hostMismatch { throw CommandFailure(hostMismatch) }
-      return nodeOfThisHost
+      return (arguments.scope == .stoppedNode ? nodeBesideOtherHost : nil) ?? nodeOfThisHost
     }
     guard let node = nodes.first(where: { $0.name.string == name }) else {
       let near = Spelling.nearest(to: name, among: nodes.map(\.name.string)).map { "; did you mean \($0)?" } ?? "."

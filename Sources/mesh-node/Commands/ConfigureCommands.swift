@@ -52,7 +52,7 @@ extension Command {
   }
 
   static let delete = Command(
-    "delete", .configure, scope: .cluster,
+    "delete", .configure, scope: .cluster, traits: [.cleansUp],
     operands: "KIND[,KIND] NAME ... | KIND/NAME ... | KIND[,KIND] -l LABELS | KIND[,KIND] --all | -f FILE",
     summary: "delete configuration objects",
     examples: ["mesh-node delete virtualservice reviews --wait", "mesh-node delete vs -l team=web"],

@@ -31,7 +31,13 @@ extension Command {
     let isWide = arguments.value("output") == "wide"
     return try await watching(
       arguments, AdminAPI.members, query: (query + unseen).joined(separator: "&"),
-      compare: { members in members.map { $0.withoutAge } }, table: { memberLines($0, isWide: isWide) })
+      compare: { members in members.map { $0.withoutAge } },
+      table: { members in
+        guard query.isEmpty, let margin = voterMargin(of: members) else { return memberLines(members, isWide: isWide) }
+        // Scripts read the table line by line.
+        if !Terminal.isInteractive { Terminal.errorLine("note: \(margin)") }
+        return memberLines(members, isWide: isWide) + (Terminal.isInteractive ? ["", margin] : [])
+      })
   }
 }
 
@@ -43,6 +49,17 @@ extension MemberInfo {
     member.health = health?.steady
     return member
   }
+}
+
+/// Says how many voters may fail. A script gets it only where that is fewer than the number of nodes suggests.
+private func voterMargin(of members: [MemberInfo]) -> String? {
+  let voters = members.filter { ["leader", "voter"].contains($0.consensus) }
+  let margin = voters.count { $0.shownState == "alive" } - (voters.count / 2 + 1)
+  let couldHaveMore = members.count { $0.allow == nil } >= voters.count + 2
+  guard margin >= 0, members.count > 1, Terminal.isInteractive || couldHaveMore else { return nil }
+  return
+    "\(voters.count) of \(members.count) nodes vote; \(margin == 0 ? "no running voter" : "\(margin) of the running voters") may fail "
+    + "without stopping changes\(couldHaveMore ? "; for more, raise \"voters\" in the cluster file" : "")"
 }
 
 func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {

@@ -31,7 +31,7 @@ extension Command {
       Terminal.errorLine(
         "the secret belongs to root; for the package's node, give it and its folder to the user \(InstalledNode.user)")
     }
-    let message = "wrote \(file.joinSecretPath); copy it to every host of the cluster, then: mesh-node start --node NAME"
+    let message = "wrote \(file.joinSecretPath); copy it to every host of the cluster, then: \(file.startCommand(of: "NAME"))"
     return try report(["file": file.joinSecretPath, "message": message], arguments)
   }
 
@@ -127,7 +127,13 @@ extension Command {
     let client = try AdminClient(arguments)
     if !arguments.flag("yes"), isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 { try confirmLeaving(client) }
     try client.awaitAnswer()
-    return try report(client.call(AdminAPI.leave, timeout: .seconds(30)), arguments)
+    var answer = try client.call(AdminAPI.leave, timeout: .seconds(30))
+    if (try? ClusterFile.path(arguments)) == InstalledNode.clusterFile {
+      answer["message"]?.replace(
+        "mesh-node start --rejoin --node \(client.node)",
+        with: "sudo mesh-node join TOKEN (see 'Bring a node back' in the manual)")
+    }
+    return try report(answer, arguments)
   }
 
   private static func confirmLeaving(_ client: AdminClient) throws {

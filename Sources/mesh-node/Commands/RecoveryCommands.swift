@@ -24,7 +24,7 @@ extension Command {
     let source = try RestoreSource(arguments.operands[0], arguments)
     let restored = try file.asOwner { try NodeRecovery.restore(source, file: file, node: node) }
     try show(restored, as: arguments.format) {
-      $0.lines + ["next: mesh-node start --node \($0.node), then the others with empty data directories"]
+      $0.lines + ["next: \(file.startCommand(of: $0.node)), then the others with empty data directories"]
     }
     return .done
   }
@@ -59,7 +59,7 @@ extension Command {
       lines.append("the recovery keeps revision \(result.revision)")
       lines += result.shutOut.map { "it shuts \($0) out, which can come back only as a new node" }
       if result.isOnlyVoter {
-        lines.append("\(result.node) is the only voter now; next: mesh-node start --node \(result.node)")
+        lines.append("\(result.node) is the only voter now; next: \(file.startCommand(of: result.node))")
       } else {
         lines.append(
           "nothing was changed; to make it the only voter: mesh-node cluster recover-quorum --node \(result.node) --yes")
@@ -94,6 +94,8 @@ extension NodeRecovery.Restored {
     }
     return lines + [
       "not restored: authorities, tokens, kubeconfigs, gossip keys, roles; make new tokens and kubeconfigs once the cluster runs"
+        + "\nnot restored either: what the hosts' cluster files had, such as the users who may run workloads; "
+        + "on each host, repeat: sudo mesh-node workload grant-user"
     ]
   }
 }

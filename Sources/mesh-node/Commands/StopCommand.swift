@@ -6,7 +6,8 @@ import Primitives
 
 extension Command {
   static let stop: Command = .init(
-    "stop", .run, scope: .node, operands: "[NODE]", summary: "shut a node down; it stays a member of the cluster",
+    "stop", .run, scope: .node, traits: [.cleansUp], operands: "[NODE]",
+    summary: "shut a node down; it stays a member of the cluster",
     discussion: """
       Sends the node SIGTERM and waits until its process has ended. The node withdraws its workloads, lets running requests
       finish and tells the other nodes. It keeps its data and its vote, so it can simply be started again. If the node is already

@@ -1,5 +1,6 @@
 import Admin
 import Primitives
+import Problems
 
 extension Command {
   static let top = Command(
@@ -15,11 +16,11 @@ extension Command {
     let client = try AdminClient(arguments)
     let format = try arguments.format
     guard format == .table, Terminal.isInteractive, !arguments.flag("once") else {
-      try show(wanted.part(of: client.call(AdminAPI.traffic)), as: format, table: topLines)
+      try show(wanted.part(of: client.call(AdminAPI.traffic)), as: format, table: { topLines($0) + notes(of: client) })
       return .done
     }
     while true {
-      let lines = topLines(try wanted.part(of: client.call(AdminAPI.traffic)))
+      let lines = topLines(try wanted.part(of: client.call(AdminAPI.traffic))) + notes(of: client)
       // The redraw wipes standard error off the screen.
       Terminal.redraw((client.fallbackNote.map { ["note: \($0)"] } ?? []) + lines)
       try await Task.sleep(for: .seconds(2))
@@ -105,6 +106,12 @@ struct TrafficSelection {
     if service != nil { part.problems = wantedFirst(info.problems) }
     return part
   }
+}
+
+/// What this host's attachments offer to the whole mesh.
+private func notes(of client: AdminClient) -> [String] {
+  let open = ((try? client.call(AdminAPI.status))?.problems ?? []).filter { $0.code == .openPort && $0.severity == .info }
+  return (open.isEmpty ? [] : [""]) + open.map { "note: \(Terminal.clean($0.text))" }
 }
 
 private func topLines(_ info: TrafficInfo) -> [String] {

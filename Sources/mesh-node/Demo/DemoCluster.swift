@@ -72,6 +72,18 @@ final class DemoCluster {
     try start(children.count - 1)
   }
 
+  /// Keeps the first address of the page and each node's dashboard answering while their node is down. Call it before `startAll`.
+  func startStandIns() throws {
+    try createDirectories(plan.file.demoDirectory)
+    func standIn(for node: ClusterFile.Node, among nodes: [ClusterFile.Node], port: UInt16) {
+      StandIn.start(at: node.address, port: port) { [file = plan.file] in
+        nodes.first { $0.name != node.name && AdminSocket(of: $0, in: file).isListening }?.address
+      }
+    }
+    for gateway in plan.gateways.prefix(1) { standIn(for: gateway, among: plan.gateways, port: plan.gatewayPort) }
+    for node in plan.nodes { standIn(for: node, among: plan.nodes, port: Dashboard.port) }
+  }
+
   func startAll() throws {
     for index in children.indices { try start(index) }
   }

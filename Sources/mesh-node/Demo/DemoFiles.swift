@@ -2,6 +2,7 @@ import BookinfoConfiguration
 import Cluster
 import Glibc
 import Nodes
+import Primitives
 
 /// What the demo needs of files, written into a folder that has no cluster file: every other command finds them there, too, and they are
 /// the user's from then on.
@@ -38,6 +39,11 @@ enum DemoFiles {
         "wrote \(path) and \(folder)/, Bookinfo's configuration; after an edit there, run: mesh-node apply -f \(folder)")
     }
     return try ClusterFile(readingFile: path)
+  }
+
+  static func isDemos(_ path: String) -> Bool {
+    guard let file = try? ClusterFile(readingFile: path) else { return false }
+    return file.cluster.string == "bookinfo" && file.nodes.allSatisfy { $0.address.hasPrefix("127.") }
   }
 
   /// Writes a cluster file of three nodes, and Bookinfo's configuration.

@@ -1,4 +1,5 @@
 import Admin
+import FoundationEssentials
 import Glibc
 import MeshObjects
 import Nodes
@@ -20,7 +21,9 @@ final class DemoSession {
 
   /// A demo that is broken at once gets its traffic after this time.
   private static let startTime: Duration = .seconds(15)
-  /// Rates and shares are those of the last seconds.
+  /// The revision that the nodes serve, and since when. Shares count from then.
+  private var revision: (number: UInt64, since: ContinuousClock.Instant) = (0, .now)
+  /// Rates are those of the last seconds.
   private static let window: Duration = .seconds(10)
 
   static func isEnd(_ signal: Int32) -> Bool { [SIGINT, SIGTERM, SIGHUP].contains(signal) }
@@ -39,7 +42,9 @@ final class DemoSession {
       Terminal.line("ending the demo …")
       traffic?.stop()
       demo.stopAll()
+      if plan.startsNodes { try? FileManager.default.removeItem(atPath: plan.file.demoDirectory) }
     }
+    if plan.startsNodes { try demo.startStandIns() }
     try demo.startAll()
     var keyboard = Keyboard()
     defer { keyboard.restore() }
@@ -73,6 +78,7 @@ final class DemoSession {
   private func look() {
     let roles = askCluster()
     for text in failover.observe(members, roles, at: .now) { screen.note(text) }
+    if let latest = members.compactMap(\.revision).max(), latest > revision.number { revision = (latest, .now) }
     if let client { keepPort(client) }
     if traffic == nil, isServing { startTraffic() }
     if traffic == nil, began.duration(to: .now) > Self.startTime { tellObstacles() }
@@ -105,7 +111,7 @@ final class DemoSession {
   }
 
   private var gateways: [String] {
-    demo.plan.startsNodes ? demo.plan.gateways.map(\.address) : members.filter(\.gateway).map(\.address)
+    demo.plan.startsNodes ? demo.plan.gateways.prefix(1).map(\.address) : members.filter(\.gateway).map(\.address)
   }
 
   /// Traffic before the page is served would count the start as failures, and so would the mesh.
@@ -159,7 +165,8 @@ final class DemoSession {
     guard let traffic else { return view }
     let outage = failover.outage.map { (node: $0.node, pages: traffic.counts.since($0.pagesBefore)) }
     view.traffic = DemoView.Traffic(
-      traffic.samples(since: .now - Self.window), traffic.counts, outage: outage)
+      traffic.samples(since: .now - Self.window), sinceChange: traffic.samples(since: revision.since), traffic.counts,
+      outage: outage)
     return view
   }
 }

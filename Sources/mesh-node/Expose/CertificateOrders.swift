@@ -98,7 +98,7 @@ struct CertificateOrders {
       let isSettled = reports.count == names.count && reports.allSatisfy { $0.ready || $0.problem != nil && $0.progress == nil }
       if isSettled { return reports }
       guard ContinuousClock.now < deadline else {
-        throw CommandFailure("no certificate yet; the order goes on, see: mesh-node certificates --acme")
+        throw CommandFailure("no certificate yet; the order goes on, see: mesh-node cert list --acme")
       }
       try await Task.sleep(for: Self.pollInterval)
     }

@@ -166,7 +166,7 @@ private struct ExposeCommand {
     if let closed = checks.lazy.map({ $0.closedPorts() }).first(where: { !$0.isEmpty }) { return closed + [again] }
     answer.certificates = try await orders.wait(until: deadline)
     guard answer.certificates.allSatisfy(\.ready) else {
-      return ["the objects stay, and the cluster keeps trying; see: mesh-node certificates --acme"]
+      return ["the objects stay, and the cluster keeps trying; see: mesh-node cert list --acme"]
     }
     // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
     let report = try await write(orElse: Self.interrupted)

@@ -65,7 +65,7 @@ struct ExposureCheck {
       switch step {
       case .heldPort:
         return "on \(result.node), \(reason); to hand the port over there, stop that program (systemctl stop nginx), "
-          + "and then run: mesh-node reload"
+          + "and then run: mesh-node node reload"
       case .backend:
         let isLocal = exposure.kind == .address && AddressForm.isLoopback(exposure.service) && results.count > 1
         return "the gateway of \(result.node) cannot call \(target): \(reason)"
@@ -79,7 +79,7 @@ struct ExposureCheck {
   private func remedy(admitting caller: String?) -> String {
     guard let caller, exposure.kind == .service else { return "" }
     let namespace = exposure.namespace == "default" ? "" : " -n \(exposure.namespace)"
-    return "; to admit it: mesh-node allow \(caller) \(exposure.service)\(namespace)"
+    return "; to admit it: mesh-node policy allow \(caller) \(exposure.service)\(namespace)"
   }
 
   /// Behind NAT or a CDN a name may lead anywhere. But at another address of this cluster, the host is not served.

@@ -13,7 +13,7 @@ extension Command {
       It writes one Certificate for the hosts, waits for it, and writes fullchain.pem and privkey.pem into the directory. Then
       it goes on running, and does so again after each renewal. With --install, a systemd service takes that over.
       """,
-    examples: ["sudo mesh-node keep-certificate mail.example --directory /etc/postfix/tls --run 'postfix reload' --install"],
+    examples: ["sudo mesh-node cert keep mail.example --directory /etc/postfix/tls --run 'postfix reload' --install"],
     options: [
       .value("directory", "DIRECTORY", "where the files are kept", values: .files),
       .value("run", "COMMAND", "a line of the shell to run after the files have changed"),
@@ -41,7 +41,7 @@ private struct KeepCertificateCommand {
 
   init(_ arguments: Arguments) throws {
     guard !arguments.operands.isEmpty, let written = arguments.value("directory"), !written.isEmpty else {
-      throw UsageError("specify a host and a directory: mesh-node keep-certificate mail.example --directory /etc/postfix/tls")
+      throw UsageError("specify a host and a directory: mesh-node cert keep mail.example --directory /etc/postfix/tls")
     }
     try CertificateOrders.validate(arguments)
     guard !arguments.flag("install") || geteuid() == 0 && Systemctl.isRunning else {
@@ -64,7 +64,7 @@ private struct KeepCertificateCommand {
     try createDirectories(directory)
     try order()
     guard let report = try await orders.wait(until: deadline).first, report.ready else {
-      throw CommandFailure("the Certificate stays, and the cluster keeps trying; see: mesh-node certificates --acme")
+      throw CommandFailure("the Certificate stays, and the cluster keeps trying; see: mesh-node cert list --acme")
     }
     var version = try self.version(of: report.secretName)
     try await update()

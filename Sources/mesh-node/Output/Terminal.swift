@@ -36,7 +36,7 @@ enum Terminal {
   static func redraw(_ lines: [String]) {
     let rows = Int(cl_terminal_rows(STDOUT_FILENO))
     let shown = rows > 1 && lines.count >= rows ? lines.prefix(rows - 2) + ["… a larger window shows more"] : lines[...]
-    write("\u{1B}[?7l\u{1B}[H" + shown.map { "\(clean($0))\u{1B}[K\n" }.joined() + "\u{1B}[J\u{1B}[?7h")
+    write("\u{1B}[?7l\u{1B}[H" + shown.map { "\u{1B}[K\(clean($0))\n" }.joined() + "\u{1B}[J\u{1B}[?7h")
   }
 
   static func write(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {

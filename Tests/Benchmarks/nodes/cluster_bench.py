@@ -115,7 +115,7 @@ class MeshMembers:
 class SerfMembers:
     """serf agents with the LAN profile; an event handler writes down what each thinks."""
 
-    name = "serf"
+    name, options = "serf", ()
 
     def __init__(self, _, count):
         self.directory = tempfile.mkdtemp(prefix="mesh-serf-")
@@ -143,7 +143,7 @@ class SerfMembers:
         log = open(f"{self.directory}/{name}.log", "ab")
         self.processes[name] = subprocess.Popen(
             ["serf", "agent", "-node", name, "-bind", address, "-rpc-addr", f"{address}:7373", "-event-handler", self.handler,
-             "-retry-interval", "1s", *join],
+             "-retry-interval", "1s", *join, *self.options],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def pid(self, name):
@@ -310,6 +310,9 @@ class MeshWrites:
                 continue
         return None
 
+    def pid(self, name):
+        return self.mesh.processes[name].pid
+
     def kill(self, name):
         self.mesh.kill(name)
 
@@ -321,7 +324,7 @@ class MeshWrites:
 
 
 class EtcdWrites:
-    name = "etcd"
+    name, options = "etcd", ()
 
     def __init__(self, _, count=3):
         self.directory = tempfile.mkdtemp(prefix="mesh-etcd-")
@@ -341,7 +344,7 @@ class EtcdWrites:
         self.processes[name] = subprocess.Popen(
             ["etcd", "--name", name, "--data-dir", f"{self.directory}/{name}", "--listen-client-urls", f"http://{address}:2379",
              "--advertise-client-urls", f"http://{address}:2379", "--listen-peer-urls", f"http://{address}:2380",
-             "--initial-advertise-peer-urls", f"http://{address}:2380", "--initial-cluster", peers],
+             "--initial-advertise-peer-urls", f"http://{address}:2380", "--initial-cluster", peers, *self.options],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def connection(self, name, timeout):
@@ -371,6 +374,9 @@ class EtcdWrites:
             except (OSError, http.client.HTTPException, ValueError, KeyError):
                 continue
         return None
+
+    def pid(self, name):
+        return self.processes[name].pid
 
     def kill(self, name):
         self.processes[name].kill()
@@ -425,7 +431,7 @@ def bench_writes(make, options):
 
 
 def bench_failover(make, options):
-    """Four writers go round the living nodes; each try may take one second."""
+    """Four writers go round the living nodes; each try may take 0.1 s."""
     cluster = make(options.program)
     gaps = []
     try:
@@ -459,7 +465,7 @@ def keep_writing(cluster, names, worker, done, accepted):
     while not done.is_set():
         number += 1
         try:
-            connection = connection or cluster.connection(names[number % len(names)], 1)
+            connection = connection or cluster.connection(names[number % len(names)], 0.1)
             cluster.write(connection, number)
             accepted.append(time.monotonic())
         except (OSError, http.client.HTTPException, ValueError):

@@ -52,7 +52,7 @@ extension ProcessTests {
       let result = try cluster.command(["start"], node: "n1")
       #expect(result.status == 1)
       #expect(result.errors.contains("there is no join secret at \(cluster.directory)/.mesh/join-secret"))
-      #expect(result.errors.contains("mesh-node init"))
+      #expect(result.errors.contains("mesh-node cluster init"))
     }
 
     @Test func aJoinSecretThatOthersCanReadIsRefused() throws {

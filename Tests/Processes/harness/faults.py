@@ -293,7 +293,7 @@ def fault_injection_is_left_on(lab: FaultLab) -> Steps:
         yield
 
 
-@fault("calls_refused", "No ALLOW rule admits calls from web to app", "mesh-node allow web app")
+@fault("calls_refused", "No ALLOW rule admits calls from web to app", "mesh-node policy allow web app")
 def default_deny_lacks_a_caller(lab: FaultLab) -> Steps:
     lab.from_web(f"http://app:{APP_PORT}/")
     lab.apply(document("AuthorizationPolicy", "nothing", {}))

@@ -96,10 +96,7 @@ def test_a_container_outside_the_mesh_calls_an_attached_unit_of_its_host(site):
     host.run("mesh-node attach notes --service-account notes --port 8100 --now")
     host.await_service("notes")
     clients = {host.json(call)["client"] for _ in range(3)}
-    if host.engine_version() >= (28, 2):
-        eventually(lambda: "client_address" in host.problems(), "top says that the node uses its own address", 60)
-    else:
-        assert clients == {visitor} and "client_address" not in host.problems()
+    assert clients == {visitor} and "client_address" not in host.problems()
     assert json.loads(shell(f"{CURL} {host.address}:8100").stdout)["client"] == SITE, "other clients keep their addresses"
     host.run("docker rm -f visitor; mesh-node detach notes; systemctl stop notes")
 

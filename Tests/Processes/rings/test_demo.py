@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import http.client
+import json
 import os
 import pty
 import re
@@ -12,6 +13,7 @@ import struct
 import subprocess
 import termios
 import threading
+import urllib.parse
 
 import needs
 import pytest
@@ -141,6 +143,26 @@ def test_the_screen_follows_a_reload(demo, folder, run):
     before = demo.shows(r"^n3 +(\d+)")[1]
     assert run("reload", "--node", "n3").returncode == 0
     demo.shows(rf"^n3 +(?!{before} )\d+ +alive")
+
+
+@pytest.mark.step
+def test_the_address_and_the_dashboard_outlive_their_node(demo, mesh_node, folder, run):
+    url = urllib.parse.urlsplit(json.loads(run("dashboard", "-o", "json").stdout)["url"])
+
+    def ask(*request, **options):
+        with contextlib.closing(http.client.HTTPConnection(url.hostname, url.port, timeout=SECONDS)) as connection:
+            connection.request(*request, **options)
+            response = connection.getresponse()
+            return response, json.load(response)
+
+    response, body = ask("POST", "/api/session", json.dumps(url.fragment.rpartition("=")[2]), {"content-type": "application/json"})
+    session = {"cookie": response.getheader("set-cookie").partition(";")[0], "x-mesh-session": body["key"]}
+    os.kill(int((folder / ".mesh/n1/node.lock").read_text()), signal.SIGKILL)
+    demo.shows(r"^n1 +- +dead")
+    assert get("127.0.0.1", PORT, "/productpage")[0] == 200
+    assert ask("GET", "/api/now", headers=session)[0].status == 200
+    subprocess.run(["setsid", "-f", mesh_node, "start", "--node", "n1"], cwd=folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=True)
+    demo.shows(r"^n1 +\d+ +alive")
 
 
 @pytest.mark.step

@@ -139,7 +139,7 @@ def test_strict_and_default_deny(shop):
     stranger = "mesh-node exec --service-account stranger --"
     assert shop.front.text(f"{stranger} curl -s -o /dev/null -w '%{{http_code}}' app:8000").endswith("403")
     assert not shop.back.succeeds(f"{stranger} curl -sf app:8000")
-    eventually(lambda: "mesh-node allow stranger app" in shop.back.text("mesh-node top --once"), "top names the command's account")
+    eventually(lambda: "mesh-node policy allow stranger app" in shop.back.text("mesh-node top --once"), "top names the command's account")
     assert not shop.front.succeeds(f"{stranger} redis-cli -h cache -a tea ping")
 
 

@@ -166,7 +166,7 @@ def test_calls_follow_the_address_of_keepalived(system):
         return h1.run(as_unit("app", f"-E PGPASSWORD=pw psql -h {FLOATING} -U postgres -Atc 'select inet_server_addr()'"), check=False).stdout.strip()
 
     h1 = system.h1
-    assert f"mesh-node floating-address add {FLOATING}" in h1.text("mesh-node adopt")
+    assert f"mesh-node workload floating-address add {FLOATING}" in h1.text("mesh-node adopt")
     h1.run(f"mesh-node floating-address add {FLOATING}")
     assert FLOATING not in h1.text("mesh-node adopt")
     eventually(lambda: server() == ADDRESSES["h3"], "calls reach the holder", 60)

@@ -148,7 +148,10 @@ extension AdoptionPlan {
       unit("shop_db_1", "0.0.0.0:5432") { $0.alias = "db" },
       unit("images", "[::]:80", "127.0.0.11:40001") { $0.publishedPorts = [80] })
     #expect(
-      plan.commands == ["--container shop_db_1 as db --port 5432 --protocol tcp", "--container images as images --port 80"])
+      plan.commands
+        == ["--container shop_db_1 as db --port 5432 --protocol tcp", "--container images as images --port 80"].map {
+          "\($0) --label private.mesh-node.io/unpublished=host"
+        })
     #expect(plan.warns("5432 is not published") && !plan.warns("80 is not published"))
   }
 
@@ -160,9 +163,11 @@ extension AdoptionPlan {
       try member("shop", "api"), try member("shop", "api", 2), try member("shop", "db"), try member("blog", "db")
     )
     #expect(
-      try adopt(first, second, db, other).steps.map(\.arguments) == ["blog", "shop"].map { ["attach", "--compose", $0] })
+      try adopt(first, second, db, other).steps.map(\.arguments)
+        == ["blog", "shop"].map { ["attach", "--compose", $0] + PortExposure.argumentsForContainers })
     let part = try adopt(first, db, other, wish: { $0.except = ["shop-db-1", "blog"] })
-    #expect(part.steps.map(\.arguments) == [["attach", "--compose", "shop", "--except", "db"]])
+    #expect(
+      part.steps.map(\.arguments) == [["attach", "--compose", "shop", "--except", "db"] + PortExposure.argumentsForContainers])
     let twice = try adopt(first, db, change: { $0.otherNodes = ["shop": ["h1"]] })
     #expect(twice.steps.isEmpty && twice.skipped.allSatisfy { $0.reason.contains("--join") })
   }

@@ -31,6 +31,7 @@ import Testing
     let lines = rules.ownedTables(named: "t").table.definition.split(separator: "\n")
     for chain in ["inbound", "strict"] {
       let hooked = lines.drop { $0 != "  chain \(chain) {" }.prefix { $0 != "  }" }.dropFirst(2).map(String.init)
+        .filter { !ClientAddressRules.restoredReplies.contains(where: $0.hasSuffix) }
       #expect(hooked == [Rule.newConnection, "iif != \"lo\" tcp dport { 9080 }"].map { "    \($0) goto \(chain)_rules" })
     }
   }

@@ -74,7 +74,8 @@ struct DamagedIdentityTests {
       try replaceFile(path, with: Array(content.utf8), mode: 0o600)
     }
     #expect { _ = try identity(in: directory.path) } throws: { error in
-      "\(error)".hasPrefix("\(path): ") && "\(error)".contains("mesh-node forget") && "\(error)".contains("mesh-node restore")
+      "\(error)".hasPrefix("\(path): ") && "\(error)".contains("mesh-node node forget")
+        && "\(error)".contains("mesh-node cluster restore")
     }
   }
 

@@ -108,7 +108,7 @@ struct LostTailTests {
         Issue.record("the loss was not noticed")
       } catch let error as StorageError {
         guard case .shortened(_, let last, 12) = error else { throw error }
-        #expect(last < 12 && "\(error)".contains("mesh-node recover-quorum"))
+        #expect(last < 12 && "\(error)".contains("mesh-node cluster recover-quorum"))
       }
       // Looking changes nothing of that.
       #expect(try OfflineRecovery.read(directory: directory.path, cluster: "c", node: name("n1")).log.healUntil != nil)

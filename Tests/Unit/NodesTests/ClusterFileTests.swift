@@ -63,13 +63,14 @@ import Testing
   }
 
   /// Who is on the second host speaks to the second node.
-  @Test func `the node of a host is known by its address, then by its data`() throws {
+  @Test func `the node of a host is known by its data, then by its address`() throws {
     let file = try parse(Self.whole)
     func chosen(_ addresses: Set<String>, data: Set<String>) -> String {
       file.node(onHostWith: addresses) { data.contains($0.name.string) }.name.string
     }
     #expect(chosen(["127.0.0.1", "192.0.2.2"], data: []) == "b")
-    #expect(chosen(["192.0.2.2"], data: ["a"]) == "b")
+    #expect(chosen(["192.0.2.2"], data: ["a"]) == "a")
+    #expect(chosen(["192.0.2.2"], data: ["a", "b"]) == "b")
     #expect(chosen(["10.0.0.7"], data: ["b"]) == "b")
     #expect(chosen(["10.0.0.7"], data: []) == "a")
     let local = try parse(Self.whole.replacing("192.0.2", with: "127.0.0"))

@@ -208,6 +208,16 @@ import Testing
     await nodes.stop()
   }
 
+  @Test(arguments: [false, true]) func `all bytes before a reset arrive`(throughNodes: Bool) async throws {
+    let play = ResetPlay()
+    let nodes = try await nodes(play.origin.port)
+    let port = throughNodes ? nodes.port : play.origin.port
+    #expect(await blocking { (0..<120).compactMap { play.fault(seed: $0, port: port) } } == [])
+    // Each server has answered, so none has failed.
+    #expect(!label("response_flags", try await nodes.near.statisticsAtRest()).contains("UR"))
+    await nodes.stop()
+  }
+
   @Test func `an application that is away ends the connection, and its address is not lent to others`() async throws {
     let away = try await nodes(closedPort())
     let awayPort = away.port

@@ -5,13 +5,14 @@ import Testing
 @testable import Proxy
 
 @Suite struct SilenceWatchTests {
+  private enum Peer { case application, site }
   private enum Event { case request, heard, news }
 
   /// Drives a watch as a connection does, in milliseconds. Somebody waits from the first request on.
   private func run(
-    _ peer: SilenceWatch.Peer, keepAlive: HTTP2KeepAlive? = nil, isAwaited: Bool = true, _ events: [Int: Event]
+    _ peer: Peer, keepAlive: HTTP2KeepAlive? = nil, isAwaited: Bool = true, _ events: [Int: Event]
   ) -> (pings: [Int], missedAt: Int?, isKeepAlive: Bool) {
-    var watch = SilenceWatch(of: peer, keepAlive: keepAlive, at: .zero)
+    var watch = SilenceWatch(isToSite: peer == .site, keepAlive: keepAlive, at: .zero)
     var (pings, timer, hasRequest) = ([Int](), Instant.zero, false)
     for time in stride(from: 0, through: 100_000, by: 10) {
       let now = Instant.zero + .milliseconds(time)
@@ -34,15 +35,8 @@ import Testing
     #expect(run(.application, keepAlive: written, [11_000: .request]) == ([20_000], 27_000, true))
   }
 
-  @Test func `a node that somebody waits for may be silent for five seconds`() {
-    #expect(run(.node, [:]).pings == [])
-    #expect(run(.node, [100: .request, 500: .heard]) == ([2500], 5500, false))
-    #expect(run(.node, [60_000: .request]) == ([60_000], 63_000, false))
-  }
-
-  @Test func `an operator's keepalive replaces the rule for nodes`() {
+  @Test func `an operator's keepalive replaces the rule for sites`() {
     let written = HTTP2KeepAlive(interval: .seconds(20), timeout: .seconds(7))
-    #expect(run(.node, keepAlive: written, [100: .request]) == ([20_000], 27_000, true))
     #expect(run(.site, keepAlive: written, isAwaited: false, [100: .request, 200: .news]) == ([20_000], 27_000, true))
   }
 

@@ -9,7 +9,8 @@ struct CalledMesh {
 
   private var nodes: [String: CallDetails] = [:]
   private var series = CallSeries<ServiceCall>(step: 100_000)
-  private var now: UInt64 { series.step * 10_000 }
+  var links = LinkStates()
+  var now: UInt64 { series.step * 10_000 }
 
   static func source(
     _ caller: String, _ called: String, replica: String = "", from: String = "n1", to: String = "n2", version: String = "v1",
@@ -60,6 +61,7 @@ struct CalledMesh {
     var (calls, series, facts) = (MeshCalls(), series, MeshHealth.Facts(now: now + 9_000))
     calls.add(series.recent(elapsed: 9), series.names, at: facts.now)
     facts.breakdown = breakdown
+    facts.links = links
     let graph = MeshGraph([], calls)
     return (graph, MeshHealth(graph, facts).problems)
   }

@@ -154,7 +154,7 @@ import Testing
     var mesh = Mesh()
     mesh.services[2].endpointsUp = 0
     mesh.facts.drainedHosts = ["default/ratings": ["n2"]]
-    #expect(mesh.health.problems.map(\.remedy) == ["its node is drained: mesh-node undrain n2"])
+    #expect(mesh.health.problems.map(\.remedy) == ["its node is drained: mesh-node node undrain n2"])
   }
 
   @Test func `resets that have ended are a warning`() {

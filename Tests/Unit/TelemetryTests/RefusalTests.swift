@@ -29,7 +29,7 @@ import Testing
     let health = Self.health(Self.counts(Self.denied), after: 20_000)
     #expect(
       health.problems.map(\.text) == [
-        "No ALLOW rule admits calls from batch and web to db; to admit them: mesh-node allow batch web db"
+        "No ALLOW rule admits calls from batch and web to db; to admit them: mesh-node policy allow batch web db"
       ])
     #expect(health.problems.first?.since == Self.start && health.problems.first?.service == "default/db")
     #expect(health.services == [.failing])

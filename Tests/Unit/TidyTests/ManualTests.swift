@@ -2,7 +2,7 @@ import FoundationEssentials
 import TestSupport
 import Testing
 
-/// The page of the cluster file names every key that the program knows, and no others.
+/// Holds the source and the reference pages to each other.
 @Suite struct ManualTests {
   private static func page(_ name: String) throws -> String {
     let path = Repository.path("docs/reference/\(name)")
@@ -13,6 +13,23 @@ import Testing
   private static func captures(_ pattern: Regex<(Substring, Substring)>, in folder: String) -> Set<String> {
     let files = SourceTree.files.filter { $0.path.hasPrefix(folder) }
     return Set(files.flatMap { $0.lines.joined(separator: "\n").matches(of: pattern).map { String($0.output.1) } })
+  }
+
+  @Test func `hints spell each command as the table of commands does`() throws {
+    let paths = try Self.page("commands.md").matches(of: #/\n\| `([a-z][a-z -]+)` \|/#).map {
+      $0.output.1.split(separator: " ")
+    }
+    let moved = Set(paths.compactMap(\.last)).subtracting(paths.compactMap(\.first))
+    let former = moved.union(["workloads", "certs", "sites", "keep-certificate"])
+    #expect(former.contains("forget"))
+    for file in SourceTree.files where file.path.hasPrefix("Sources/") && file.has("mesh-node ") {
+      // Files that earlier releases wrote are recognised by their first line.
+      for line in file.lines where line.contains("mesh-node ") && !line.contains("// ") && !line.contains("Written by") {
+        for match in line.matches(of: #/mesh-node ([a-z-]+)/#) where former.contains(match.output.1) {
+          Issue.record("\(file.path): '\(match.output.0)' is a former spelling")
+        }
+      }
+    }
   }
 
   @Test func `keys of the cluster file are those that the program reads`() throws {

@@ -42,6 +42,13 @@ import Testing
     #expect(rules[1].operations.isEmpty && it.yaml([], isDryRun: false).hasSuffix("/sa/details]\n"))
   }
 
+  @Test func `the data ports of FTP are not listed`() {
+    var calls = Array(repeating: Self.call("backup", "", "", protocol: "tcp"), count: 3)
+    (calls[0].port, calls[1].port, calls[2].port) = (21, 40_001, 40_077)
+    let text = PolicySuggestion(calls, declaredPorts: ["default/details-v1": [21, 9000]]) { ["app": $0.app] }.yaml([])
+    #expect(text.contains(#" ports: ["21"]"#) && text.contains(#"notPorts: ["21", "9000"]"#) && !text.contains("400"))
+  }
+
   @Test func `callers that do the same share a rule`() {
     let it = Self.suggestion([
       Self.call("productpage", count: 3), Self.call("reviews", count: 2), Self.call("admin", "DELETE"),

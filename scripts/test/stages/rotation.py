@@ -46,10 +46,12 @@ GROUPS: tuple[Group, ...] = (
     Group("hosts", ("package", "hosts", "host_limits", "replacement"), ("--workloads=200",)),
     Group("http2-peers", ("http2_peers",), lanes=2, tools=("go", "node", "javac", "unpacked-nginx")),
     Group("kubernetes", ("kubernetes",)),
+    Group("lost-host", ("lost_host",), lanes=2),
     Group("old-versions", ("healing", "upgrade_many"), lanes=2, commits=("e7aae30a",)),
     Group("problems", ("problems",), lanes=2),
     Group("projects", ("projects",), lanes=2),
     Group("providers", ("providers", "authorities", "handover"), tools=("unpacked-nginx", "certbot", "lexicon")),
+    Group("reach-matrix", ("reach_matrix",)),
     # The case without traffic waits for ten minutes.
     Group("rollouts", ("releases_long", "trials_long"), ("-k", "not no_traffic"), lanes=2),
     Group("shop", ("shop",)),

@@ -29,11 +29,11 @@ extension Problem.Code {
         .error, "No leader is answered by a majority of the voters, so nothing can be changed. Routing goes on.",
         advice:
           "Start the missing voters, or repair what the message names. If they are lost for good, [recover from quorum loss](../operations.md#recover-from-quorum-loss).",
-        remedy: "start the missing voters; if they are lost for good: mesh-node recover-quorum")
+        remedy: "start the missing voters; if they are lost for good: mesh-node cluster recover-quorum")
     case .nodeDown:
       Entry(
         .warning, "A node is dead, stopped, or does not answer.",
-        advice: "Start it. If it is gone for good, run `mesh-node forget NODE`.")
+        advice: "Start it. If it is gone for good, run `mesh-node node forget NODE`.")
     case .nodeRefused:
       Entry(
         .error, "A node runs and is refused: it is a copy or a former voter, or has a wrong secret, CA, clock or version.",
@@ -115,7 +115,7 @@ extension Problem.Code {
     case .credentialsMissing:
       Entry(
         .warning, "The node lacks the join secret, the key of the Secrets, or a grant.",
-        advice: "Follow the message. A lost join secret is replaced by `mesh-node rotate-join-secret`.")
+        advice: "Follow the message. A lost join secret is replaced by `mesh-node cluster rotate-join-secret`.")
     case .certificateInvalid:
       Entry(
         .error, "A certificate has expired, is not valid yet, or is missing.",
@@ -125,8 +125,8 @@ extension Problem.Code {
       Entry(
         .error, "An ACME certificate is not issued or not renewed.",
         advice:
-          "Read the authority's answer in `mesh-node certificates --acme`, and correct the issuer, the DNS or the gateway.",
-        remedy: "correct the issuer or its server; see mesh-node certificates --acme")
+          "Read the authority's answer in `mesh-node cert list --acme`, and correct the issuer, the DNS or the gateway.",
+        remedy: "correct the issuer or its server; see mesh-node cert list --acme")
     case .tlsFiles:
       Entry(
         .error, "A certificate, key or CA file that an object names cannot be used.",
@@ -190,8 +190,8 @@ extension Problem.Code {
     case .maintenance:
       Entry(
         .warning, "A host is [in maintenance](../operations.md#take-a-host-down).",
-        advice: "When the work is done, run `mesh-node maintenance end` on that host.",
-        remedy: "when the work is done, run there: mesh-node maintenance end")
+        advice: "When the work is done, run `mesh-node node maintenance end` on that host.",
+        remedy: "when the work is done, run there: mesh-node node maintenance end")
     case .attachedContainer:
       Entry(
         .error, "An attached container is not captured, or the host of its label is not exposed.",
@@ -203,13 +203,15 @@ extension Problem.Code {
     case .clientAddress:
       Entry(
         .warning,
-        "A firewall drops the connections that the node makes from a caller's address, so it makes them from its own.",
+        "A firewall drops the connections that the node makes from a caller's address, so it makes them from a reserved one.",
         advice:
           "Calls work. If an application goes by its callers' addresses, let the firewall accept all packets of `lo` first.",
         remedy: "if an application goes by its callers' addresses, let the firewall accept all packets of lo first")
     case .openPort:
       Entry(
-        .warning, "A workload of `run`, or one that an earlier version has attached, listens on a port that is not captured.",
+        .warning,
+        "A workload of `run`, or one that an earlier version has attached, listens on a port that is not captured. "
+          + "As a note, it names a namespace in which no ALLOW policy guards an attached workload.",
         advice: "Attach the unit or container again, which guards all of its ports. With `run`, add a `--port`.",
         remedy: "attach it again, which guards all of its ports; with run, add a --port")
     case .replacedProcess:
@@ -221,8 +223,8 @@ extension Problem.Code {
     case .siteLink:
       Entry(
         .warning, "Another site is silent or refuses this one, or a border has trouble.",
-        advice: "Start the borders of both sites, and open their ports. `mesh-node sites` shows each link.",
-        remedy: "check the borders of both sites; see mesh-node sites")
+        advice: "Start the borders of both sites, and open their ports. `mesh-node site list` shows each link.",
+        remedy: "check the borders of both sites; see mesh-node site list")
     case .telemetryExport:
       Entry(
         .warning, "A receiver of traces, logs or metrics takes nothing.",
@@ -274,7 +276,7 @@ extension Problem.Code {
     case .starting:
       Entry(.notReady, "The node is starting, or waits for the other voters.", advice: "Wait, or start the named nodes.")
     case .stopping: Entry(.notReady, "The node is stopping.", advice: "Nothing.")
-    case .draining: Entry(.info, "A node is drained.", advice: "Run `mesh-node undrain` when it should serve again.")
+    case .draining: Entry(.info, "A node is drained.", advice: "Run `mesh-node node undrain` when it should serve again.")
     case .loading:
       Entry(
         .info, "A workload has not been healthy yet, or a module is being loaded.", advice: "Wait, or correct the health check."

@@ -22,6 +22,7 @@ extension ClusterCore {
   }
 
   func healthChanged(isNews: Bool) {
+    if rollCall.health.outage?.leaderElsewhere != nil { reportSoon() }
     // The notice of a lost leader waits behind a stalled write.
     if isNews || publication.view.raft.leader != leader { return publish(.raft) }
     publication.update(rollCall.health, fault: raft.fault ?? rollCall.fault)

@@ -41,9 +41,10 @@ extension ClusterCore {
     }
   }
 
-  /// Where no voter lives, nobody keeps the table.
+  /// Where no voter lives, nobody keeps the table. A node that cannot reach the leader cannot tell it either.
   private var needsProgressInRow: Bool {
-    liveVoters.isEmpty && !raftStatus.configuration.isVoter(local.name) && membership.liveCount > 1
+    rollCall.health.outage?.leaderElsewhere != nil
+      || liveVoters.isEmpty && !raftStatus.configuration.isVoter(local.name) && membership.liveCount > 1
   }
 
   /// Besides this node; the leader first.

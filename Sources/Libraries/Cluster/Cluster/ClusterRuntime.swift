@@ -171,7 +171,7 @@ public actor ClusterRuntime {
     core.membership.digests.nodes(differingForOver: time).filter { core.membership.member($0)?.state == .alive }
   }
   /// Live members that answer no ping by UDP.
-  public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP }
+  public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP.filter(core.linkedNodes.contains) }
 
   public func publish(workload: WorkloadRow) throws { try core.publish(workload: workload) }
 

@@ -26,10 +26,27 @@ extension ClusterView {
     raft.configuration.voters.filter { member($0)?.state.isLive != true || refusal(of: $0) != nil }
   }
 
+  /// What to say when this node hears nobody and no voter has said goodbye, since the fault may then well be its own.
+  public var isolation: (cause: String, remedy: String)? {
+    guard hasBegun, exclusion == nil, !members.contains(where: { $0.state.isLive && $0.name != raft.local }),
+      missingVoters.contains(where: { member($0)?.state != .left && refusal(of: $0) == nil })
+    else { return nil }
+    guard let own = member(raft.local)?.hosts, let former = control.nodes[raft.local]?.address, !own.all.contains(former) else {
+      return ("This node reaches no other node", "look from another host, since this one may be cut off")
+    }
+    return (
+      "This node's address has changed from \(former) to \(own.first), and it reaches no other node",
+      "if the others have new addresses too, write those into cluster.json and restart this node"
+    )
+  }
+
   /// What to say when nothing can be decided.
   public var noQuorum: MeshError {
     if let exclusion { return MeshError(.noQuorum, exclusion) }
-    if let (cause, remedy) = outage { return MeshError(.noQuorum, "no quorum: \(cause); \(remedy). Routing goes on.") }
+    if let (cause, remedy) = outage {
+      return MeshError(
+        .noQuorum, "\(health.outage?.leaderElsewhere == nil ? "no quorum: " : "")\(cause); \(remedy). Routing goes on.")
+    }
     let voters = raft.configuration.voters
     if voters.isEmpty {
       return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. Nothing was changed.")
@@ -51,8 +68,9 @@ extension ClusterView {
       """
       no quorum: \(present.count) of \(voters.count) voters alive \
       (\(present.isEmpty ? "none" : present.map(\.string).joined(separator: ", "))), \(raft.configuration.quorum) needed; \
-      \(words). Nothing was changed. Routing goes on; start a missing node to write again, or \
-      if they are lost for good, run mesh-node recover-quorum.
+      \(words). Nothing was changed. \(isolation.map { "\($0.cause); \($0.remedy). " } ?? "")\
+      Routing goes on; start a missing node to write again, or \
+      if they are lost for good, run mesh-node cluster recover-quorum.
       """)
   }
 
@@ -62,7 +80,10 @@ extension ClusterView {
     let seconds = outage.duration.components.seconds
     let testTheWay = "run mesh-node check, which tests the ports and the MTU"
     if let leader = outage.leaderElsewhere {
-      return ("\(raft.local) cannot reach the leader \(leader), so nothing could be changed there for \(seconds) s", testTheWay)
+      return (
+        "\(raft.local) cannot reach the leader \(leader), so nothing could be changed there for \(seconds) s",
+        "make changes on another node, and \(testTheWay)"
+      )
     }
     let fact = "nothing could be changed for \(seconds) s"
     let faults = outage.reports.sorted { $0.key < $1.key }.compactMap { $0.value.fault?.sentence(about: $0.key.string) }
@@ -70,7 +91,7 @@ extension ClusterView {
     guard outage.reports.count < raft.configuration.quorum else {
       return (
         "\(fact): the voters run, and elect no leader",
-        "run mesh-node check on each; the last resort is mesh-node recover-quorum"
+        "run mesh-node check on each; the last resort is mesh-node cluster recover-quorum"
       )
     }
     let silent = raft.configuration.voters.filter { outage.reports[$0] == nil }.map(\.string).joined(separator: ", ")

@@ -15,6 +15,8 @@ public enum ClusterLimits {
   /// Pings in a row that a live member leaves unanswered before UDP is called blocked: more than fit into the longest stall that
   /// SWIM forgives.
   static let unansweredPingsMax = 12
+  /// By then a newcomer has the gossip key, and a link that is cut as well has ended.
+  static let unansweredPingsTime: Duration = .seconds(8)
   /// Bytes that have to be free before a node whose disk was full takes part in consensus again: a few hundred changes, so that it
   /// does not fall out at the next one.
   static let roomBytesMin: UInt64 = 1 << 20
@@ -33,7 +35,7 @@ public enum ClusterLimits {
   /// How long a live member may be without a row before nobody waits for its trust: many times what a first exchange takes.
   static let rowTimeout: Duration = .seconds(10)
   /// From a node's start until it shows a member that it has not heard of as dead: hosts that boot together come within it.
-  static let unheardTime: Duration = .seconds(30)
+  public static let unheardTime: Duration = .seconds(30)
   /// A timer this late means that the process was stopped: its registry may be far behind.
   static let stall: Duration = .seconds(5)
   /// How long a new gossip key is known before it is used for sending: many times what the log takes to reach everybody.

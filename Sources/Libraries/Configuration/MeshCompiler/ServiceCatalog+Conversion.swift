@@ -88,7 +88,8 @@ extension ServiceCatalog {
     var service = Service(
       host: "\(name.name).\(name.namespace).svc.\(settings.domain)", name: name.name, namespace: name.namespace,
       origin: .registration, ports: sorted)
-    service.hasOtherPorts = workloads.contains { OtherPorts.areReached(byLabels: $0.record.labels) }
+    let others = workloads.map(\.record.labels).filter(OtherPorts.areReached).map(OtherPorts.declaration)
+    service.otherPorts = others.contains(.auto) ? .auto : others.first
     service.isInReplacement = workloads.contains { $0.record.labels[ContainerLabels.replacement] != nil }
     service.allocatesAddress = !sorted.isEmpty || workloads.contains { OtherPorts(labels: $0.record.labels) == .named }
     let annotations = infrastructure?.serviceAnnotations ?? [:]

@@ -124,7 +124,7 @@ extension ServiceCatalog.Entry {
       return self
     }
     var service = service
-    service.hasOtherPorts = implied.hasOtherPorts
+    service.otherPorts = implied.otherPorts
     service.isInReplacement = implied.isInReplacement
     return ServiceCatalog.Entry(self, service: service)
   }

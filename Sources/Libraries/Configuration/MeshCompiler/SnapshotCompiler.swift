@@ -239,6 +239,8 @@ public struct SnapshotCompiler: Sendable {
     }
   }
 
+  public var hasDefaultDeny: Bool { access.hasDefaultDeny }
+
   /// The patches of the workload `<namespace>/<name>@<node>`, whatever node that is.
   public func patches(ofWorkload key: String) -> WorkloadPatches? {
     pool.workloads.record(key).flatMap { routePatches.patches(of: $0, [], objects, pool.catalog) }

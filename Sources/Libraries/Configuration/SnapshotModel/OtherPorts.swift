@@ -11,6 +11,8 @@ public enum OtherPorts: String, Sendable, Codable {
 
   /// Only a node writes it. Earlier versions take it for any label.
   public static let label: String = "mesh-node.io/other-ports"
+  /// `attach --protocol tcp` writes it: nobody looks for HTTP on those ports, such as in the data connections of FTP.
+  public static let opaqueLabel: String = "mesh-node.io/other-ports-opaque"
   public static let number: UInt16 = 0
 
   public init?(labels: [String: String]) { self.init(rawValue: labels[Self.label] ?? "") }
@@ -18,6 +20,8 @@ public enum OtherPorts: String, Sendable, Codable {
   public static func areReached(byLabels labels: [String: String]) -> Bool {
     (OtherPorts(labels: labels) ?? .guarded) != .guarded
   }
+
+  public static func declaration(in labels: [String: String]) -> PortProtocol { labels[opaqueLabel] == nil ? .auto : .tcp }
 
   /// Splits a server name of the mesh port into its port, and the name that stands for the other ports of the same workload.
   public static func split(serverName: [UInt8]) -> (port: UInt16, name: [UInt8])? {
@@ -34,7 +38,7 @@ extension Service {
 
   /// A declared port, or any other where the workloads have those.
   public func port(_ number: UInt16) -> Port? {
-    ports.first { $0.number == number } ?? (hasOtherPorts ? Port(number: number, name: "", protocol: .auto) : nil)
+    ports.first { $0.number == number } ?? otherPorts.map { Port(number: number, name: "", protocol: $0) }
   }
 
   /// It exists only so that calls to the addresses of workloads without a declared port have a cluster.

@@ -27,7 +27,8 @@ public struct Service: Sendable, Hashable {
   /// One of its containers is being replaced.
   public var isInReplacement: Bool = false
   /// Its workloads take calls at undeclared ports too; see `OtherPorts`.
-  public var hasOtherPorts: Bool = false
+  public var hasOtherPorts: Bool { otherPorts != nil }
+  public var otherPorts: PortProtocol?
 
   public enum Origin: Sendable, Hashable {
     case kubernetesService, serviceEntry

@@ -27,6 +27,8 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var isGateway: Bool
   /// Local workloads in explicit capture: the port of their outbound listener.
   public var outboundPort: UInt16?
+  /// Local containers: each address, with the length of its subnet.
+  public var containerNetworks: [AddressBlock]?
   /// Nil in this site. A workload of another site has a record for each of its services.
   public var site: RemoteSite?
 

@@ -23,8 +23,10 @@ public struct AttachedUnit: Hashable, Sendable {
   public let kind: Kind
   /// The unit that runs the application. That of a socket or timer may have another name, or be a template.
   public var service: String
-  /// Its registration lasts until `detach`, as its processes may outlive the service.
+  /// Its registration lasts until `detach`, as its processes or sockets may outlive the service.
   public var isPersistent: Bool = false
+  /// The service's socket units that other hosts can reach. They move into its slice, which then owns their listeners.
+  public var sockets: [String] = []
 
   public init(_ text: String) throws(CaptureError) {
     name = text.hasSuffix(Self.suffix) ? String(text.dropLast(Self.suffix.count)) : text
@@ -120,9 +122,13 @@ public struct AttachedUnit: Hashable, Sendable {
       let withdrawal = ["[Unit]", "Description=Withdrawal of \(name) from the mesh", "PartOf=\(name)", "After=\(name)"]
       dropIns[withdrawService] = withdrawal + (isTemplate ? [] : ["After=\(service)"])
     }
+    for socket in sockets {
+      dropIns[socket, default: ["[Unit]", "Wants=\(workloadService)"]] += ["", "[Socket]", "Slice=\(slice)"]
+    }
     var lines = Dictionary(uniqueKeysWithValues: dropIns.map { (Self.dropInPath(of: $0.key), $0.value) })
     lines[optionsFile.path] = [
       OptionsFile.line("RUN_OPTIONS", run), OptionsFile.line("WITHDRAW_OPTIONS", options.withdraw), GuardedPorts.all.assignment,
+      "\(GuardedPorts.socketsVariable)=true",
     ]
     var files = lines.mapValues { ([header] + $0).joined(separator: "\n") + "\n" }
     files[Self.nameServicePath(beside: dropInPath)] = options.nameServiceSwitch

@@ -28,7 +28,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
     case .redirect: "modprobe -a nft_chain_nat nft_redir nft_reject_inet"
     case .addressTranslation: "modprobe -a nft_nat nft_masq"
     case .ownedTables: "use Linux 5.12 and nftables 1.0, or later"
-    case .controlGroups: "use Linux 5.13 and nftables 1.0, or later, and: modprobe nft_socket"
+    case .controlGroups: "use an up-to-date Linux 5.15 and nftables 1.0, or later, and: modprobe nft_socket"
     case .tproxy: "modprobe -a nft_tproxy nft_fib_inet"
     case .conntrackZones: "use a kernel with CONFIG_NF_CONNTRACK_ZONES"
     case .dup: "modprobe -a nft_dup_ipv4 nft_dup_ipv6"
@@ -39,11 +39,27 @@ public enum CaptureFeature: CaseIterable, Sendable {
   public func probe() -> Support {
     let table = PacketTable(family: self == .dup ? .ip : .inet, name: "probe", isOwned: self == .ownedTables, chains: [chain])
     return switch cl_nft_try(table.definition) {
-    case 0: .available
+    case 0: self == .controlGroups && Self.missesControlGroups ? .missing : .available
     case 1: .missing
     case -ENOENT: .noLibrary
     case let code: .unknown(reason: "this user gets no network namespace with the rights for it: \(SystemError.text(-code))")
     }
+  }
+
+  /// Some kernels load such rules, but match no incoming connection, or none in a system container. Only root can find that out.
+  public static var missesControlGroups: Bool {
+    guard Nftables.isPermitted, let group = ControlGroup(ofProcess: getpid()), !group.components.isEmpty,
+      let nftables = try? Nftables(),
+      let listener = try? Listener(on: .ip(.loopback, port: 0)), let port = listener.address.port
+    else { return false }
+    let chain = Chain("probe", .input, ["iif \"lo\" tcp dport \(port) \(group.match) \(Rule.reset)"])
+    let table = PacketTable(name: "mesh_probe_\(getpid())", isOwned: true, chains: [chain])
+    guard (try? nftables.run(table.replacement)) != nil else { return false }
+    let failure = withExtendedLifetime(nftables) {
+      ConnectionAttempt(listener.address).finish(by: .now + CaptureLimits.probeTimeout)
+    }
+    _ = consume listener
+    return failure == nil
   }
 
   private var chain: Chain {

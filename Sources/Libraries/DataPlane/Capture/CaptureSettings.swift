@@ -102,6 +102,8 @@ public struct HostCaptureSettings: Hashable, Sendable {
   public let failsClosed: Bool
   /// The control group whose listeners are captured at any port; nil where only `inboundPorts` are.
   public let guardedGroup: ControlGroup?
+  /// Set if that group has all of the workload's listeners, so that others may use its port numbers at other addresses.
+  public var address: IPAddress?
 
   public var capturesInbound: Bool { !inboundPorts.isEmpty || guardedGroup != nil }
 

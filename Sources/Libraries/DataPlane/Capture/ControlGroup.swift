@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// A control group of the unified hierarchy (cgroup v2).
 public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
@@ -53,6 +54,9 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
   var match: String {
     "socket cgroupv2 level \(components.count) \"\(directory.dropFirst(Self.nftablesRoot.count + 1))\""
   }
+
+  /// Ends the rules that guard this group, so that `detach` finds them without a node. A path may be too long for a comment.
+  var ruleComment: String { " comment \"group \(FNV1a.hash(Array(description.utf8)))\"" }
 
   public func contains(_ other: ControlGroup) -> Bool { other.components.starts(with: components) }
 

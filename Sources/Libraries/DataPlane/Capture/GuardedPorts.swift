@@ -3,6 +3,8 @@ public enum GuardedPorts: String, Sendable {
   case all, declared
 
   public static let variable: String = "MESH_GUARDED_PORTS"
+  /// Earlier versions have left a service's socket units outside its slice.
+  public static let socketsVariable: String = "MESH_OWNS_SOCKETS"
 
   var assignment: String { "\(Self.variable)=\(rawValue)" }
 }

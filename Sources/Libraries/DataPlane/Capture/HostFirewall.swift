@@ -74,6 +74,21 @@ public final class HostFirewall {
     return true
   }
 
+  /// Removes what a stopped node has left for these groups. A running node does so itself.
+  public static func removeRefusals(of groups: [ControlGroup]) throws(CaptureError) {
+    guard Nftables.isPermitted, let nftables = try? Nftables(), case let tables = try nftables.tableNames(),
+      tables.contains(HostRules.baseTableName), !tables.contains(where: { $0.hasPrefix(HostRules.ownedTablePrefix) })
+    else { return }
+    let table = "table inet \(HostRules.baseTableName)"
+    let lines = try nftables.run("list \(table)").split(separator: "\n")
+    let kept = lines.filter { line in !groups.contains { line.hasSuffix($0.ruleComment) } }.joined(separator: "\n")
+    if groups.contains(where: { kept.contains($0.match) }) {
+      throw CaptureError("an earlier version has written the rules")
+    }
+    // The rule for a group that has gone is listed with a number, which nftables does not read.
+    try nftables.run("flush \(table)\n\(kept.replacing(#/.*cgroupv2 level \d+ \d.*/#, with: ""))\n")
+  }
+
   private static func removeLastingParts(_ nftables: Nftables) throws(CaptureError) {
     for routes in Routes.allCases { try routes.remove() }
     try nftables.run(HostRules([]).baseTable.removal)

@@ -30,16 +30,18 @@ public struct CapturedWorkload: Hashable, Sendable {
   private var group: ControlGroup? { hasProcesses ? settings.guardedGroup : nil }
 
   var inbound: [InboundScope] {
-    let others = group.flatMap { InboundScope(listenersOf: $0, except: settings.inboundPorts, settings.exclusions) }
-    return [InboundScope(ports: settings.inboundPorts, settings.exclusions), others].compactMap(\.self)
+    scopes(declared: settings.inboundPorts, group.flatMap { InboundScope(listenersOf: $0, settings.exclusions) })
   }
 
   var strict: [InboundScope] {
-    let declared = settings.inboundPorts.filter { isStrict != exceptions.contains($0) }
-    let others = group.flatMap {
+    let owned = group.flatMap {
       InboundScope(listenersOf: $0, only: isStrict ? nil : exceptions, except: isStrict ? exceptions : [], settings.exclusions)
     }
-    return [InboundScope(ports: declared, settings.exclusions), others].compactMap(\.self)
+    return scopes(declared: settings.inboundPorts.filter { isStrict != exceptions.contains($0) }, owned)
+  }
+
+  private func scopes(declared: [UInt16], _ owned: InboundScope?) -> [InboundScope] {
+    InboundScope.all(of: settings.selector.controlGroup, owned, declared: declared, at: settings.address, settings.exclusions)
   }
 }
 
@@ -47,10 +49,12 @@ public struct CapturedWorkload: Hashable, Sendable {
 public struct ClosedPorts: Hashable, Sendable {
   let scopes: [InboundScope]
 
-  /// - Parameter group: its processes have outlived their registration, and their other ports are closed too.
-  public init?(_ numbers: [UInt16], listenersOf group: ControlGroup? = nil, _ exclusions: Exclusions) {
-    let others = group.flatMap { InboundScope(listenersOf: $0, exclusions) }
-    scopes = [InboundScope(ports: numbers, exclusions), others].compactMap(\.self)
+  /// - Parameter hasListeners: its processes have outlived their registration, and their other ports are closed too.
+  public init?(
+    _ numbers: [UInt16], at address: IPAddress?, of group: ControlGroup, hasListeners: Bool, _ exclusions: Exclusions
+  ) {
+    let owned = hasListeners ? InboundScope(listenersOf: group, exclusions) : nil
+    scopes = InboundScope.all(of: group, owned, declared: numbers, at: address, exclusions)
     if scopes.isEmpty { return nil }
   }
 }
@@ -82,14 +86,15 @@ public struct HostRules: Sendable {
     let selection = workloads.filter(\.hasProcesses).map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
     let inbound = InboundRules(
       workloads.flatMap(\.inbound), refusing: workloads.flatMap(\.strict), v4: Self.inboundPort, v6: Self.inboundPort)
+    let replies = callsApplications ? ClientAddressRules.replies : []
     let hooked = [
       Chain(
         "outbound", .redirect,
         workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
-      inbound.prerouting,
-      inboundRefusals(named: "strict"),
-      Chain("keep_source", .beforeMasquerade, markReplies.isEmpty ? [] : Self.keepSource),
-      Chain("replies", .reroute, inbound.output + markReplies + (workloads.isEmpty ? [] : [HoldRules.untagDirect])),
+      inbound.prerouting(after: callsApplications ? ClientAddressRules.restoredReplies : []),
+      inboundRefusals,
+      Chain("keep_source", .beforeMasquerade, callsApplications ? ClientAddressRules.sources : []),
+      Chain("replies", .reroute, inbound.output + replies + (workloads.isEmpty ? [] : [HoldRules.untagDirect])),
     ]
     let table = PacketTable(
       name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked,
@@ -109,7 +114,7 @@ public struct HostRules: Sendable {
       ["meta l4proto tcp \(Rule.reset)", "reject"].map { "\(block.family) daddr \(block) \($0)" }
     }
     let selection = closed.filter(\.hasProcesses).map {
-      "meta l4proto tcp \($0.settings.selector.match) goto closed_\($0.outboundPort)"
+      "meta l4proto tcp \($0.settings.selector.match) goto closed_\($0.outboundPort)\($0.settings.selector.controlGroup?.ruleComment ?? "")"
     }
     let inbound = closed.flatMap(\.inbound).flatMap { $0.uncaptured(Rule.reset) }
     let refusals = closed.map { workload in
@@ -122,7 +127,7 @@ public struct HostRules: Sendable {
       Chain("keep_nat", .redirect, ["tcp dport 0 redirect"]),
       Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
       Chain("time_wait", .prerouting, only: [Rule.newConnection], InboundScope.endTimeWait(for: refused)),
-      inboundRefusals(named: "inbound"),
+      inboundRefusals,
       // After a running node has reinjected the connections that TPROXY missed.
       Chain("closed_inbound", .beforeDelivery, only: [Rule.newConnection], inbound),
     ]
@@ -146,21 +151,13 @@ public struct HostRules: Sendable {
     return Chain("outbound_ports", nil, (outbound + egress).map { "\($0) \(Rule.reset)" })
   }
 
-  /// An engine would masquerade the node's connection from a container's address. Only a translation ends the search for one.
-  private static let keepSource: [String] = ["ip", "ip6"].map {
-    "oif \"lo\" meta mark \(TransparentProxy.mark) snat \($0) to \($0) saddr"
-  }
-
-  private func inboundRefusals(named name: String) -> Chain {
+  private var inboundRefusals: Chain {
     let strict = workloads.flatMap(\.strict)
     let rules =
-      strict.flatMap { $0.rules(StrictResets.counting + [Rule.reset]) }
+      strict.flatMap { $0.rules($0.fitting(StrictResets.counting) + [Rule.reset]) }
       + closedPorts.flatMap(\.scopes).flatMap { $0.rules(["ct state new \(Rule.newConnection) \(Rule.reset)"]) }
-    return Chain(name, .input, only: InboundScope.packets(of: strict), rules)
+    return Chain("strict", .refusals, only: InboundScope.packets(of: strict), rules)
   }
 
-  private var markReplies: [String] {
-    guard hasLeftovers || workloads.contains(where: { $0.settings.capturesInbound }) else { return [] }
-    return Rule.markReplies(to: TransparentProxy.mark)
-  }
+  private var callsApplications: Bool { hasLeftovers || workloads.contains(where: \.settings.capturesInbound) }
 }

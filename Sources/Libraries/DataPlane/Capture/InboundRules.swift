@@ -5,15 +5,18 @@ import Primitives
 struct InboundScope: Hashable, Sendable {
   enum Kind: Hashable, Sendable {
     case ports([UInt16])
-    case listenersOfGroup
+    /// Listeners that are not the node's.
+    case someListeners
     /// Every listener of the network, and so also the node's own.
     case allListeners
   }
 
-  let kind: Kind
+  private(set) var kind: Kind
   /// Matches the packet's port or its socket.
-  let match: String
+  private(set) var match: String
   let exclusions: Exclusions
+  private var family: PacketTable.Family = .inet
+  private var comment: String = ""
 
   /// Nil without a port.
   init?(ports: [UInt16], _ exclusions: Exclusions) {
@@ -36,10 +39,40 @@ struct InboundScope: Hashable, Sendable {
       // Any value, since an application's listener may be transparent too.
       group?.match ?? "socket transparent <= 1",
     ]
-    kind = group == nil ? .allListeners : .listenersOfGroup
+    kind = group == nil ? .allListeners : .someListeners
     match = parts.compactMap(\.self).joined(separator: " ")
     self.exclusions = exclusions
   }
+
+  /// The scopes of a workload of the host. The numbers of its declared ports serve where a packet has no listener of its group: in an
+  /// open connection, after a SYN cookie, and while another program has the port.
+  ///
+  /// - Parameter address: a number does not count for a listener at another address. Nil: it counts for all.
+  static func all(
+    of group: ControlGroup?, _ owned: InboundScope?, declared: [UInt16], at address: IPAddress?, _ exclusions: Exclusions
+  )
+    -> [InboundScope]
+  {
+    var numbered = InboundScope(ports: declared, exclusions)
+    var wildcard: InboundScope?
+    if let address {
+      wildcard = numbered
+      wildcard?.kind = .someListeners
+      wildcard?.match += " \(Rule.newConnection) socket wildcard 1"
+      let family: PacketTable.Family = address.isV6 ? .ip6 : .ip
+      numbered?.family = family
+      numbered?.match += " \(family) daddr \(address)"
+    }
+    var scopes = [numbered, wildcard, owned].compactMap(\.self)
+    for index in scopes.indices { scopes[index].comment = group?.ruleComment ?? "" }
+    return scopes
+  }
+
+  /// A table of one family takes no rule with an address of the other.
+  fileprivate func fits(_ family: PacketTable.Family) -> Bool { self.family == .inet || self.family == family }
+
+  /// Of a statement for IPv4 and one for IPv6, those that its rules can have.
+  func fitting(_ pair: [String]) -> [String] { zip(PacketTable.Family.single, pair).filter { fits($0.0) }.map(\.1) }
 
   private var ports: [UInt16] { if case .ports(let ports) = kind { ports } else { [] } }
 
@@ -55,12 +88,13 @@ struct InboundScope: Hashable, Sendable {
   }
 
   /// Applies statements to its packets, unless their source is excluded.
-  func rules(_ statements: [String], in family: PacketTable.Family = .inet) -> [String] {
+  func rules(_ statements: [String], in table: PacketTable.Family = .inet) -> [String] {
+    let family = table == .inet ? family : table
     let excluded = exclusions.inbound.compactMap { exclusion -> String? in
       guard case .addresses(let block) = exclusion, family == .inet || block.family == family.rawValue else { return nil }
       return "\(block.family) saddr \(block) accept"
     }
-    return (excluded + statements).map { "iif != \"lo\" \(match) \($0)" }
+    return (excluded + statements).map { "iif != \"lo\" \(match) \($0)\(comment)" }
   }
 
   /// For a chain after the capture's: applies a statement to the new connections that have not been led to a node.
@@ -110,10 +144,13 @@ struct InboundRules: Sendable {
     }
   }
 
-  var prerouting: Chain {
-    let rules = refused.flatMap { $0.rules(["accept"]) } + captured.flatMap { $0.rules(tproxy) } + ofReinjected(tproxy)
+  /// - Parameter first: further rules for this hook, which see every packet.
+  func prerouting(after first: [String] = []) -> Chain {
+    var rules = refused.flatMap { $0.rules(["accept"]) }
+    rules += captured.flatMap { $0.rules($0.fitting(tproxy)) }
+    rules += captured.flatMap { ofReinjected([$0], $0.fitting(tproxy)) }
     return Chain(
-      "inbound", .prerouting, only: InboundScope.packets(of: captured), InboundScope.endTimeWait(for: captured) + rules)
+      "inbound", .prerouting, first, only: InboundScope.packets(of: captured), InboundScope.endTimeWait(for: captured) + rules)
   }
 
   /// For the output hook: the kernel answers the original of a reinjected SYN with a reset from port 0.
@@ -128,21 +165,23 @@ struct InboundRules: Sendable {
     // Dropping the original would lose its conntrack entry, which NAT and stateful firewalls need.
     let reinjection = "dup to \(family == .ip6 ? "::1" : "127.0.0.1") device \"lo\" tcp dport set 0 accept"
     let actions = (reinjects ? [reinjection] : []) + [Rule.reset]
+    let captured = captured.filter { $0.fits(family) }
     let rules = captured.flatMap { scope in
       let signs: [String] =
         switch scope.kind {
         case .ports: isMissed
-        // A control group's own socket is sign enough.
-        case .listenersOfGroup: [""]
+        // An application's socket is sign enough.
+        case .someListeners: [""]
         case .allListeners: [isMissed[0]]
         }
       return scope.rules(actions.flatMap { action in signs.map { "\($0) \(action)" } }, in: family)
     }
     return Chain(
-      "missed", .afterFirewall, only: [Rule.newConnection], rules + ofReinjected(["socket transparent 0 \(Rule.reset)"]))
+      "missed", .afterFirewall, only: [Rule.newConnection],
+      rules + ofReinjected(captured, ["socket transparent 0 \(Rule.reset)"]))
   }
 
-  private func ofReinjected(_ statements: [String]) -> [String] {
-    captured.flatMap { scope in statements.map { "\(Self.reinjected) \(scope.match) \($0)" } }
+  private func ofReinjected(_ scopes: [InboundScope], _ statements: [String]) -> [String] {
+    scopes.flatMap { scope in statements.map { "\(Self.reinjected) \(scope.match) \($0)" } }
   }
 }

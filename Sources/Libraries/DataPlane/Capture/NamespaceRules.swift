@@ -47,19 +47,27 @@ public struct NamespaceRules: Equatable, Sendable {
     outbound +=
       Rule.acceptLoopback + ownCalls + (isOfContainer ? [HoldRules.acceptDirect, Self.otherDatagrams] : []) + redirects[2]
     let inbound = InboundRules([inbound].compactMap(\.self), v4: Port.inbound[0], v6: Port.inbound[1])
-    var chains = [Chain("outbound", .redirect, outbound), inbound.prerouting]
+    var chains = [Chain("outbound", .redirect, outbound), inbound.prerouting()]
     if isOfContainer {
       let replies = inbound.output + Rule.markReplies(to: PrivateNetwork.mark) + [HoldRules.untagDirect]
       chains += firewallView + [Chain("replies", .reroute, replies + ["\(Self.isTranslated) goto as_redirected"])]
       chains.append(Chain("datagram_zones", .beforeConntrack, datagramZones))
-      // A container in several networks has sent from the address of its first.
-      chains.append(Chain("datagrams", .masquerade, ["ct original ip daddr \(Self.virtualV4) meta l4proto != tcp masquerade"]))
     }
     // A container may have sent queries before it was attached; a private network has not.
     let hold = HoldRules(
       groups: [.init(selector: nil, queue: Port.calls[0], exclusions: exclusions, exemptions: ownCalls)],
       separatesQueries: isOfContainer, holdsVirtualAddresses: isOfContainer)
     return Ruleset(table: PacketTable(name: "mesh", isOwned: isOfContainer, chains: chains), inbound: inbound, hold: hold)
+  }
+
+  /// Has no owner, so that a virtual address that a program remembers leads to its service without a node, and after `detach`.
+  public var lastingTable: String {
+    let chains = [
+      Chain("outbound", .withoutRedirect, byTarget("dnat ip to") { "\($0)" }),
+      // A container in several networks has sent from the address of its first.
+      Chain("source", .masquerade, ["ct original ip daddr \(Self.virtualV4) ip daddr != 127.0.0.0/8 masquerade"]),
+    ]
+    return PacketTable(name: "mesh_services", isOwned: false, chains: chains).replacement
   }
 
   private static let virtualV4: AddressBlock = AddressBlock.virtual[0]
@@ -69,14 +77,16 @@ public struct NamespaceRules: Equatable, Sendable {
   private static let otherDatagrams: String = "ip daddr \(virtualV4) meta l4proto != tcp drop"
 
   /// Also the queries for a name server that is a service.
-  private var datagrams: [String] { forDatagrams("dnat ip to") { "\($0)" } }
+  private var datagrams: [String] { byTarget("meta l4proto != tcp dnat ip to") { "\($0)" } }
 
   /// A conntrack entry keeps its translation while datagrams flow. With a zone for each target, a new one gets new entries.
-  private var datagramZones: [String] { forDatagrams("ct original zone set") { "\(0x8000 | FNV1a.hash($0.bytes) & 0x7FFF)" } }
+  private var datagramZones: [String] {
+    byTarget("meta l4proto != tcp ct original zone set") { "\(0x8000 | FNV1a.hash($0.bytes) & 0x7FFF)" }
+  }
 
-  private func forDatagrams(_ statement: String, _ value: (_ target: IPAddress) -> String) -> [String] {
+  private func byTarget(_ statement: String, _ value: (_ target: IPAddress) -> String) -> [String] {
     let entries = datagramTargets.filter { !$0.key.isV6 && !$0.value.isV6 }.map { "\($0.key) : \(value($0.value))" }.sorted()
-    return entries.isEmpty ? [] : ["meta l4proto != tcp \(statement) ip daddr map { \(entries.joined(separator: ", ")) }"]
+    return entries.isEmpty ? [] : ["\(statement) ip daddr map { \(entries.joined(separator: ", ")) }"]
   }
 
   /// Shows a container's own firewall the first packet of a redirected call as it was sent. A kill switch would drop it otherwise: it

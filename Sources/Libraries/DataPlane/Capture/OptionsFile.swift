@@ -63,5 +63,5 @@ public struct OptionsFile: Sendable {
   /// The name of a unit's workload, which is the last argument of its withdrawal.
   public var workload: String? { arguments(in: "WITHDRAW_OPTIONS").last }
 
-  var controlGroups: [ControlGroup] { values(of: "cgroup").compactMap { try? ControlGroup(String($0)) } }
+  public var controlGroups: [ControlGroup] { values(of: "cgroup").compactMap { try? ControlGroup(String($0)) } }
 }

@@ -9,8 +9,11 @@ public enum Routes: CaseIterable, Sendable {
   case virtualAddresses
   /// Keeps replies to transparent connections on this host.
   case transparentReplies
+  /// Rules against spoofing admit only local sources on loopback.
+  case standIn
 
   private static let mainTable: UInt8 = 0
+  private static let localTable: UInt8 = 255
   private static let replyTable: UInt8 = 115
   /// Ahead of the rules of VPNs and cloud agents.
   private static let replyPriority: UInt32 = 115
@@ -31,6 +34,9 @@ public enum Routes: CaseIterable, Sendable {
     switch self {
     case .virtualAddresses:
       return cl_set_loopback_route(isPresent, family, block.address, UInt8(block.bits), Self.mainTable)
+    case .standIn:
+      let address = TransparentProxy.standIn(isV6: block.isV6).bytes
+      return cl_set_loopback_route(isPresent, family, address, UInt8(address.count * 8), Self.localTable)
     case .transparentReplies:
       let code = cl_set_loopback_route(isPresent, family, nil, 0, Self.replyTable)
       return code != 0 ? code : cl_set_mark_rule(isPresent, family, TransparentProxy.mark, Self.replyTable, Self.replyPriority)

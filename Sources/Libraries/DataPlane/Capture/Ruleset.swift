@@ -52,6 +52,7 @@ struct Chain: Hashable {
   enum Hook: String {
     /// Ahead of Docker's and iptables' NAT at -100: the first translation decides.
     case redirect = "nat hook output priority -110"
+    case withoutRedirect = "nat hook output priority -105"
     /// A packet whose mark changes here is routed anew.
     case beforeConntrack = "route hook output priority raw"
     /// Ahead of Docker's masquerading.
@@ -65,6 +66,8 @@ struct Chain: Hashable {
     case prerouting = "filter hook prerouting priority mangle"
     case bridgePorts = "filter hook postrouting priority filter"
     case input = "filter hook input priority filter"
+    /// What the firewall drops must get no reset either.
+    case refusals = "filter hook input priority 2147483644"
     /// After the host's firewall and NAT. Only the confirmation of the conntrack entry follows, at the highest priority.
     case afterFirewall = "filter hook input priority 2147483645"
     case beforeDelivery = "filter hook input priority 2147483646"
@@ -79,9 +82,9 @@ struct Chain: Hashable {
   }
 
   /// A packet that fits none of the matches leaves at once, however many rules there are.
-  init(_ name: String, _ hook: Hook, only matches: [String], _ rules: [String]) {
+  init(_ name: String, _ hook: Hook, _ first: [String] = [], only matches: [String], _ rules: [String]) {
     let entries = rules.isEmpty ? [] : matches.map { "\($0) goto \(name)_rules" }
-    definition = Chain("\(name)_rules", nil, rules).definition + Chain(name, hook, entries).definition
+    definition = Chain("\(name)_rules", nil, rules).definition + Chain(name, hook, first + entries).definition
   }
 }
 

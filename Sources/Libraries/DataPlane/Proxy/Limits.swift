@@ -58,21 +58,17 @@ public enum ProxyLimits {
   static let sharedHeadBytes: Int = 6 * 1024
   /// Longer trailers of a request are not sent to such an application, since the request cannot move any more.
   static let sharedTrailerBytes: Int = 8 * 1024
-  /// Another node that was silent for so long while requests wait for it is asked for a sign of life, which has to come within the
-  /// time below: a host that is gone without a word must not swallow requests.
-  static let silenceOfNode: Duration = .seconds(2)
-  static let pingTimeOfNode: Duration = .seconds(3)
+  /// A node of another site that was silent for so long while requests wait for it gets a PING.
+  static let silenceOfSite: Duration = .seconds(2)
   /// The borders notice a silent line or node first.
   static let pingTimeOfSite: Duration = .seconds(30)
-  /// Once they have, this is left. With `silenceOfNode` it makes their three seconds.
+  /// Once they have, this is left. With `silenceOfSite` it makes their three seconds.
   static let pingTimeAfterNews: Duration = .seconds(1)
   /// A response up to this size has no reason to take longer than its head, so a release judges its whole time.
   static let shortResponseBytes: UInt64 = 64 << 10
   /// 200 Mbit/s for one stream at a round trip of 80 ms.
   static let streamWindowOfSite: Int32 = 2 << 20
-  /// How long connecting to another node may take where no value is written: a lost packet and a handshake over any distance, but
-  /// not the ten seconds that Istio gives to any server. To one that is out of the cluster's sight, less: it is a last hope.
-  static let connectToNode: Duration = .seconds(3)
+  /// How long connecting may take to an endpoint of another site that is known to be out of reach.
   static let connectOutOfSight: Duration = .seconds(1)
   /// Connections of one worker, source and endpoint up to which a further one is opened for calls beside bulk streams. Each takes
   /// its own share of a full line.
@@ -179,6 +175,8 @@ public enum ProxyLimits {
   /// duration: most responses come earlier, and reach a client that reads only once in one piece.
   static let promptHalfClose: Duration = .milliseconds(20)
   static let halfCloseProbeDelay: Duration = .milliseconds(500)
+  /// How long a reset waits for a reader that takes nothing. Its own buffer is full then, as it would be without the mesh.
+  static let deliveryAfterReset: Duration = .seconds(30)
   /// Between TCP keepalives on a half-closed connection. Linux forgets a closed socket after 60 s, and then resets the next one.
   static let halfCloseKeepAliveSeconds: Int32 = 10
   /// Bytes of access-log lines gathered before they are handed to the sink within a turn.

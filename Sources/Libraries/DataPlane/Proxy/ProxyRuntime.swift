@@ -17,7 +17,7 @@ public final class ProxyRuntime: Sendable {
   public let budgets = RateLimitBudgets()
   public let logins: SharedLoginState = .init()
   public let foreignPorts = ForeignPorts()
-  public let unreachedNodes: UnreachedNodes = .init()
+  public let peers: PeerTable
   public let portOwners: RemotePortOwners = .init()
   private let filterStores = FilterStores()
   /// Questions that were given up, and that some worker has still not answered.
@@ -50,15 +50,16 @@ public final class ProxyRuntime: Sendable {
     missedKeySets = missed
     let held = HeldConnections()
     var workers: [LoopBound<Worker>] = []
-    for index in 0..<max(1, count) {
-      let loop = try EventLoop(name: "mesh-worker-\(index)")
+    let loops = try (0..<max(1, count)).map { index throws(SystemError) in try EventLoop(name: "mesh-worker-\(index)") }
+    peers = PeerTable(probingOn: loops[0])
+    for (index, loop) in loops.enumerated() {
       let worker = Worker(
         loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets, held: held,
         seed: seed &+ UInt64(index))
       worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores
       worker.sharedLogins = logins
-      worker.unreachedNodes = unreachedNodes
+      worker.peerTable = peers
       worker.portOwners = portOwners
       let bound = LoopBound(worker, on: loop)
       try loop.start()

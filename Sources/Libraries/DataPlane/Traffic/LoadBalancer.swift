@@ -124,6 +124,12 @@ public final class LoadBalancer {
     return ticket(host)
   }
 
+  /// Whether a pick that avoids this endpoint would find a healthy one.
+  public func hasHealthyEndpoint(besides key: UInt64?, at now: Instant) -> Bool {
+    refresh(at: now)
+    return levels.levels.contains { $0.members.contains { hosts[$0].key != key && endpoints[$0].health == .healthy } }
+  }
+
   private func fitHost(_ key: UInt64) -> Int? {
     guard let host = hosts.firstIndex(where: { $0.key == key }) else { return nil }
     return levels.levels.contains { $0.members.contains(host) } ? host : nil

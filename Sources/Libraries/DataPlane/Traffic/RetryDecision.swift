@@ -86,6 +86,8 @@ public enum RetryDecision: Hashable, Sendable {
     case noPolicy, conditionNotListed, notIdempotent, exhausted, bodyNotReplayable, responseBegun, overBudget, markedByUpstream
   }
 
+  public var sendsAgain: Bool { if case .giveUp = self { false } else { true } }
+
   /// A request that was sent is repeated only if it is idempotent, or if somebody has written the condition. Istio is less strict.
   public init(_ input: RetryInput, random: inout SeededGenerator) {
     self = Self.decide(input, random: &random)

@@ -17,7 +17,7 @@ public struct UnexportedService: Sendable {
     if snapshot.firstService(where: { $0.host == text }) == nil {
       let words =
         ExportedService.wholeHost(of: text).map {
-          "site \(text.prefix { $0 != "." }) does not export \(Self.name(of: $0)); see: mesh-node sites"
+          "site \(text.prefix { $0 != "." }) does not export \(Self.name(of: $0)); see: mesh-node site list"
         }
         ?? "no site exports \(name); apply a ServiceExport in the site that runs it"
       reply = LocalReply(status: 503, body: words, flags: .noRouteFound, details: Self.details)

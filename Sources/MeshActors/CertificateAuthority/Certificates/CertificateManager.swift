@@ -316,7 +316,7 @@ public actor CertificateManager {
         case .operatorsTask:
           complain(
             Self.authorityName,
-            "the authority of this node ends soon (mesh-node certificates); put a certificate that your root has signed anew "
+            "the authority of this node ends soon (mesh-node cert list); put a certificate that your root has signed anew "
               + "into \(directory)/ca-cert.pem and restart the node")
         }
       }

@@ -38,7 +38,7 @@ public struct CertificateReports: Sendable {
     }
     if troubled.count > problems.count {
       let text =
-        "\(troubled.count - problems.count) more certificates are not issued or renewed; see: mesh-node certificates --acme"
+        "\(troubled.count - problems.count) more certificates are not issued or renewed; see: mesh-node cert list --acme"
       problems.append(Problem(.certificateOrder, text, severity: .warning, scope: .cluster).withoutRemedy)
     }
     let inert = view.control.auxiliary.records.keys.filter { key in

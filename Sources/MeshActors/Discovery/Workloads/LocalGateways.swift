@@ -133,7 +133,7 @@ public actor LocalGateways {
     let isInFile = ofFile.contains { $0.key == key }
     guard let gateway = added.first(where: { $0.key == key }) else {
       throw isInFile
-        ? MeshError(.conflict, "the gateway \(key) is in the cluster file; take it out there, then: mesh-node reload")
+        ? MeshError(.conflict, "the gateway \(key) is in the cluster file; take it out there, then: mesh-node node reload")
         : MeshError(.notFound, "\(cluster.local.name) has no gateway \(key); see: mesh-node gateway list")
     }
     try await change(try row(of: gateway, .healthy), to: added.filter { $0.key != key })

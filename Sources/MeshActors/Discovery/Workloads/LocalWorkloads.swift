@@ -66,7 +66,9 @@ public actor LocalWorkloads {
     return WorkloadNeeds(
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
-      hostCaptures: entries.compactMapValues(\.registration.hostCapture), users: entries.mapValues(\.registration.access),
+      hostCaptures: entries.compactMapValues(\.registration.hostCapture),
+      containerNetworks: entries.compactMapValues(\.registration.network?.container?.addresses),
+      users: entries.mapValues(\.registration.access),
       accounts: best.mapValues(\.key))
   }
 

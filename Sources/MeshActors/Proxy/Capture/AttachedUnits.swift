@@ -1,4 +1,5 @@
 import Capture
+import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
@@ -17,9 +18,9 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
   let excluded: [String]
   let failsClosed: Bool
   /// Nil in the records of earlier versions.
-  private let guardsOtherPorts: Bool?
-
-  var guardedGroup: ControlGroup? { guardsOtherPorts == true ? try? ControlGroup(controlGroup) : nil }
+  let guardsOtherPorts: Bool?
+  /// `HostCaptureSettings.address`
+  let address: String?
 
   init(_ unit: String, in group: ControlGroup, _ facts: WorkloadFacts, _ settings: HostCaptureSettings) {
     self.unit = unit
@@ -32,6 +33,7 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
     labels = facts.labels.filter { !FailoverLabels.isResult($0.key) }
     excluded = settings.exclusions.inboundBlocks + settings.exclusions.inboundPorts.map { "\($0)" }
     guardsOtherPorts = settings.guardedGroup != nil
+    address = settings.address?.description
     failsClosed = settings.failsClosed
   }
 

@@ -20,7 +20,9 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
   package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
     let captures = round.workloads.hostCaptures
     state.transparentWorkloads = Set(captures.filter(\.value.capturesInbound).keys.map(\.description))
-    for (key, settings) in captures where settings.guardedGroup != nil { state.socketOwners["\(key)"] = settings.owns }
+    for (key, settings) in captures where settings.guardedGroup != nil {
+      state.socketOwners["\(key)"] = SocketOwnership(isComplete: settings.address != nil, settings.owns)
+    }
   }
 
   package nonisolated(nonsending) func willAnnounce(
@@ -28,6 +30,7 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
   ) async {
     let captures = round.workloads.hostCaptures
     served.capturedPorts = captures.values.flatMap(\.inboundPorts)
+    served.hasDefaultDeny = !(captures.isEmpty && round.workloads.captures.isEmpty) && compiler.hasDefaultDeny
     // Rules lead only to listeners that are open.
     guard round.opensListeners else { return }
     let stopped = stoppedUnits(besides: captures, served, compiler)
@@ -53,10 +56,15 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
         record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: port)
       }
       let closed = ports.filter(isClosed)
-      let group = record.guardedGroup.flatMap { $0.id != nil && isClosed(OtherPorts.number) ? $0 : nil }
-      let exclusions = try? Exclusions(outbound: [], inbound: record.excluded)
-      let rules = exclusions.flatMap { ClosedPorts(closed, listenersOf: group, $0) }
-      return (StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed), rules)
+      let unit = StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed)
+      guard let group = try? ControlGroup(record.controlGroup),
+        let exclusions = try? Exclusions(outbound: [], inbound: record.excluded)
+      else { return (unit, nil) }
+      let hasListeners = record.guardsOtherPorts == true && group.id != nil && isClosed(OtherPorts.number)
+      return (
+        unit,
+        ClosedPorts(closed, at: record.address.flatMap { IPAddress($0) }, of: group, hasListeners: hasListeners, exclusions)
+      )
     }
   }
 }

@@ -11,8 +11,8 @@ struct EndpointFeed {
   private var workloads: WorkloadFeed
   var endings: EndingsFeed = .init()
 
-  init(_ local: ClusterLocal) {
-    nodes = NodeDirectory(local)
+  init(_ local: ClusterLocal, peers: PeerTable) {
+    nodes = NodeDirectory(local, peers: peers)
     workloads = WorkloadFeed(local: local.name, translation: (local.address.host, local.listenHost))
   }
 
@@ -27,7 +27,7 @@ struct EndpointFeed {
     if !isReplaced { endings.followAddresses(view) }
     let surroundings = WorkloadFeed.Surroundings(
       live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts, floating: endings.floating.byHolder,
-      outboundPorts: local.outboundPorts, uncertified: uncertified)
+      outboundPorts: local.outboundPorts, containerNetworks: local.containerNetworks, uncertified: uncertified)
     let change = workloads.change(to: view.registry, in: surroundings)
     let hasOtherEndings = !isReplaced && endings.take(change, view, at: EventLoop.monotonicNow())
     switch change {
@@ -42,6 +42,7 @@ struct EndpointFeed {
 
   func complete(_ state: inout ProxyState, _ round: inout SnapshotRound) {
     state.endings = endings.endings
+    state.unreachedPeers = nodes.unreached
     round.floatingHolders = endings.floating.holders
   }
 }

@@ -1,16 +1,20 @@
 import Cluster
 import Membership
 import Primitives
+import Proxy
+import Traffic
 
 /// Caches where the nodes are and which can be called, since every changed row needs that and hardly any changes it.
 struct NodeDirectory {
-  /// The nodes that can be called, as in `ClusterView.callableNodes`.
+  /// The nodes that can be called, which are those of `ClusterView.callableNodes` that this node reaches.
   private(set) var live: Set<NodeName> = []
   /// The address by which this node reaches each node.
   private(set) var addresses: [NodeName: String] = [:]
   private(set) var hosts: [NodeName: [String]] = [:]
 
+  private(set) var unreached: [String: Reach] = [:]
   private let local: ClusterLocal
+  private let peers: PeerTable
   private var members: [Member] = []
   private var dialled: [Seed] = []
   /// The seeds that this process has not seen as members.
@@ -18,7 +22,10 @@ struct NodeDirectory {
   private var unreachable: Set<NodeName> = []
   private var registryMark: UInt64?
 
-  init(_ local: ClusterLocal) { self.local = local }
+  init(_ local: ClusterLocal, peers: PeerTable) {
+    self.local = local
+    self.peers = peers
+  }
 
   mutating func update(_ view: ClusterView) {
     let hasOtherMembers: Bool = view.members != members
@@ -28,8 +35,15 @@ struct NodeDirectory {
       dialled = view.dialled
       strangers = [dialled, local.seeds].joined().filter { view.member($0.name) == nil }
       if strangers != before.strangers || !locateArrivals(since: before.members) { locateAll() }
+      let others = addresses.filter { $0.key != local.name }.map {
+        ($0.value, PeerTable.Member(name: $0.key, isLive: view.member($0.key)?.state.isLive == true))
+      }
+      // A live node may have taken the address of a dead one.
+      peers.follow(Dictionary(others) { $0.isLive ? $0 : $1 })
     }
-    if followRows(view) || hasOtherMembers { live = Set(view.aliveNodes).subtracting(unreachable) }
+    let before = exchange(&unreached, with: peers.unreached)
+    guard followRows(view) || hasOtherMembers || unreached != before else { return }
+    live = Set(view.aliveNodes.filter { $0 == local.name || unreached[addresses[$0] ?? ""] == nil }).subtracting(unreachable)
   }
 
   /// Updates the addresses of new and changed members. Returns false if a member is gone, so that all have to be redone.

@@ -16,6 +16,7 @@ struct WorkloadFeed {
     var floating: [NodeName: [String]] = [:]
     /// Outbound ports of this node's workloads.
     var outboundPorts: [WorkloadKey: UInt16] = [:]
+    var containerNetworks: [WorkloadKey: [AddressBlock]] = [:]
     /// Accounts of this node's workloads that have no valid certificate.
     var uncertified: Set<AccountKey> = []
   }
@@ -67,7 +68,11 @@ struct WorkloadFeed {
     var owners: Set<NodeName> = old.live == new.live ? [] : old.live.symmetricDifference(new.live)
     owners.formUnion(Self.differences(old.addresses, new.addresses) + Self.differences(old.hosts, new.hosts))
     owners.formUnion(Self.differences(old.floating, new.floating))
-    if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified { owners.insert(local) }
+    if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified
+      || old.containerNetworks != new.containerNetworks
+    {
+      owners.insert(local)
+    }
     // A node row is written often; what it says of its port hardly ever changes.
     for key in changed where key.kind == .node {
       var port: UInt16?
@@ -89,6 +94,7 @@ struct WorkloadFeed {
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
     record.nodeAddresses = placed.provenHost.map { [$0] } ?? surroundings.hosts[placed.owner] ?? []
     record.floatingAddresses = surroundings.floating[placed.owner] ?? []
+    if placed.owner == local { record.containerNetworks = surroundings.containerNetworks[key] }
     // Behind a translation, the rows of this node's gateways have the address that others dial.
     if placed.owner == local, let (dialled, own) = translation {
       record.nodeAddresses = record.nodeAddresses.map { $0 == dialled ? own : $0 }

@@ -23,6 +23,7 @@ public struct MeshTraffic: Sendable {
   public var stoppedServices: [NodeName: [String]] = [:]
   /// The workloads that have failed their health checks repeatedly, as `namespace/name@node`.
   public var flapping: Set<String> = []
+  public var links = LinkStates()
   var suspects: Suspects = .init()
   /// Of the services that some node suspects.
   public var breakdown: CallBreakdown = .init()
@@ -39,6 +40,7 @@ public struct MeshTraffic: Sendable {
     missingDestinations.formUnion(report.missing ?? [])
     refusals += report.refusals ?? []
     flapping.formUnion((report.flapping ?? []).map { "\($0)@\(node)" })
+    links.add(unreached: report.unreached ?? [], returned: report.returned ?? [:], of: node.string, at: time)
     suspects.add(report.suspects ?? Suspects())
     if case let all = report.allProblems, !all.isEmpty { problems[node] = all }
     if let stopped = report.stoppedServices, !stopped.isEmpty { stoppedServices[node] = stopped }

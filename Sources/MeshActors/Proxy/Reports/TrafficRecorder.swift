@@ -232,6 +232,11 @@ public actor TrafficRecorder {
         service: "\(service.namespace)/\(service.name)", address: AddressForm.hostPort(endpoint.address, endpoint.port))
     }
     report.missing = recent.calls.contains { $0.fault?.flags.contains(.noClusterFound) == true } ? missingDestinations() : []
+    let now = EventLoop.monotonicNow()
+    report.unreached = proxy.peers.outages(at: now).map(\.string)
+    report.returned = proxy.peers.returns.filter { now - $0.value < LinkStates.memory }.reduce(into: [:]) {
+      $0[$1.key.string] = UInt64(max(0, (now - $1.value).inMilliseconds))
+    }
     report.stoppedServices = stopped.latest
     report.time = clock.milliseconds()
     let known = question.knownEvents ?? 0

@@ -49,6 +49,10 @@ public struct TrafficReport: Sendable, Codable {
   public var breakdown: [UInt8]?
   /// The workloads that have failed their health checks repeatedly, as `namespace/name`.
   public var flapping: [String]?
+  /// The nodes that run, and whose proxies this one does not reach.
+  public var unreached: [String]?
+  /// The nodes that it has lately reached again, each with the milliseconds since.
+  public var returned: [String: UInt64]?
   /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
   /// Two packed series: the calls to a service and from it, or for the whole mesh the gateways' calls and all calls.

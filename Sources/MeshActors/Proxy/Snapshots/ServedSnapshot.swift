@@ -21,6 +21,8 @@ public struct ServedSnapshot: Sendable {
   /// Ports that could not be opened; they are tried again until they can.
   public let unopened: [UnopenedPort]
   public let isHardened: Bool
+  /// False until this node has had the cluster's state, in this run or an earlier one. It carries no call before.
+  public let hasClusterState: Bool
   /// The number of the trial whose change is in the snapshot.
   public let trial: UInt64?
   /// The node that holds each floating address.
@@ -30,6 +32,8 @@ public struct ServedSnapshot: Sendable {
   /// Ports of applications that other hosts reach only through this node.
   public var capturedPorts: [UInt16] = []
   public var stoppedUnits: [StoppedUnit] = []
+  /// Known only on a node with captured workloads.
+  public var hasDefaultDeny: Bool = false
   public var followed: FollowedState?
 
   init(_ state: ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler, _ listeners: [ListenerStatus]) {
@@ -42,6 +46,7 @@ public struct ServedSnapshot: Sendable {
     openGuards = round.stored.openGuards
     unopened = listeners.compactMap { UnopenedPort($0, state.snapshot) } + compiler.displacedPorts.map { UnopenedPort($0) }
     isHardened = round.rights.isHardened
+    hasClusterState = round.hasClusterState
     trial = round.trial
     floatingHolders = round.floatingHolders
     certificates = round.contexts.holdings

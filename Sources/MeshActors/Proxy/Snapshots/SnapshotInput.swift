@@ -58,4 +58,6 @@ package struct SnapshotRound {
   var floatingHolders: [String: String] = [:]
   /// The workers have been told to open listeners, which they are not at a reload or a stop.
   var opensListeners: Bool = false
+
+  var hasClusterState: Bool { control.applied.index > .zero }
 }

@@ -79,7 +79,8 @@ public actor SnapshotPublisher {
     self.report = report
     safeFeed = SafeFeed(crashWatch?.safeStart)
     compiler = SnapshotCompiler(settings: layout.settings, id: 1)
-    endpoints = EndpointFeed(cluster.local)
+    endpoints = EndpointFeed(cluster.local, peers: runtime.peers)
+    runtime.peers.observe { [weak self] in Task { await self?.refresh() } }
   }
 
   // MARK: Serving
@@ -141,7 +142,7 @@ public actor SnapshotPublisher {
 
   /// Compiles what is known now and returns when the workers serve it. Calls that come meanwhile share the next round.
   public func refresh() async {
-    guard !isClosed else { return }
+    guard !isClosed || followed != nil else { return }
     isStale = true
     if isPublishing { return await nextRound() }
     isPublishing = true
@@ -198,13 +199,13 @@ public actor SnapshotPublisher {
     await refresh()
   }
 
-  /// Runs in a replaced process, and judges its open connections by the present process's state. Calls must not overlap.
+  /// Runs in a replaced process, and judges its open connections by the present process's state.
   public func follow(_ present: FollowedState, trusting trust: TrustBundle?) async {
     followed = present
     isDraining = true
     if let trust, trust != contexts.holdings?.trust { contexts.holdings?.trust = trust }
     endpoints.endings.adopt(present.endings)
-    await publish()
+    await refresh()
   }
 
   private func roundEnds() async {
@@ -236,8 +237,9 @@ public actor SnapshotPublisher {
 
     var state = compile(&round, view)
     let plan = ListenerPlan(state, layout, workloads, open: served?.listeners ?? [])
-    round.opensListeners = !isDraining && !isHolding
-    if round.opensListeners { state.listeners = plan.listeners }
+    // Without the cluster's state the policies are unknown. The mesh port then has no certificate, and only answers probes.
+    round.opensListeners = !isDraining && !isHolding && round.hasClusterState
+    if !isDraining, !isHolding { state.listeners = plan.listeners.filter { round.hasClusterState || $0.kind == .meshInbound } }
     let listeners = await runtime.publish(state).listeners + (isDraining ? [] : plan.refused)
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
       Task { await self?.refresh() }

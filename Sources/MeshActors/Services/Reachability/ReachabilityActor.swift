@@ -78,6 +78,20 @@ public distributed actor ReachabilityActor: MeshActor {
     return await ConnectProbe.probe(address, within: connectTimeout, on: cluster.links.loop) == .healthy
   }
 
+  /// By port of this node, whether each other member can connect to it. A member that does not answer is left out.
+  public static func survey(_ ports: [UInt16], _ cluster: ClusterRuntime, using system: SocketActorSystem) async -> [UInt16:
+    [NodeName: Bool]]
+  {
+    let witnesses = cluster.view.aliveNodes.filter { $0 != cluster.local.name }
+    let probes: [(port: UInt16, node: NodeName)] = ports.flatMap { port in witnesses.map { (port, $0) } }
+    let replies = await askAll(probes) { probe in
+      try? await RemoteCall.with(timeout: connectTimeout * 2) {
+        try await on(probe.node, using: system).connectBack(to: probe.port)
+      }
+    }
+    return replies.reduce(into: [:]) { $0[$1.key.port, default: [:]][$1.key.node] = $1.value }
+  }
+
   /// Asks a few members to connect to this node, and tells the cluster of those that could not. Returns the answers that came.
   public static func survey(_ cluster: ClusterRuntime, using system: SocketActorSystem) async -> [NodeName: Bool] {
     let view: ClusterView = cluster.view

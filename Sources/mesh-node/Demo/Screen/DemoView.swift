@@ -17,11 +17,11 @@ struct DemoView {
     let outage: (node: String, pages: TrafficGenerator.Counts)?
     let pagesPerSecond: Double
     let median: Duration
-    /// Percent of the recent pages, by what they showed.
+    /// Percent of the pages since the last change of the configuration, by what they showed.
     let shares: [(reviews: ReviewsSeen, percent: Int)]
 
     init(
-      _ recent: [TrafficGenerator.Sample], _ total: TrafficGenerator.Counts,
+      _ recent: [TrafficGenerator.Sample], sinceChange: [TrafficGenerator.Sample], _ total: TrafficGenerator.Counts,
       outage: (node: String, pages: TrafficGenerator.Counts)?
     ) {
       self.total = total
@@ -30,8 +30,8 @@ struct DemoView {
       pagesPerSecond = span > 0 ? Double(recent.count - 1) / span : 0
       median = recent.map(\.elapsed).sorted().dropFirst(recent.count / 2).first ?? .zero
       shares = ReviewsSeen.allCases.compactMap { kind in
-        let count = recent.count { $0.reviews == kind }
-        return count > 0 ? (kind, (count * 100 + recent.count / 2) / recent.count) : nil
+        let count = sinceChange.count { $0.reviews == kind }
+        return count > 0 ? (kind, (count * 100 + sinceChange.count / 2) / sinceChange.count) : nil
       }
     }
   }

@@ -5,8 +5,8 @@ import Synchronization
 
 /// Connects to the applications of one network from their clients' addresses, as far as the firewalls there let it.
 ///
-/// Such a connection has a foreign address on loopback, which rules against spoofing drop: Docker's since 28.2 for the addresses of
-/// containers, and Tailscale's for its own. So each connection shows whether the way is open for its client.
+/// Such a connection has a foreign address on loopback, which rules against spoofing drop, such as wg-quick's and
+/// Tailscale's. So each connection shows whether the way is open for its client.
 public final class ClientAddressWay: Sendable {
   /// Makes an unconnected transparent socket of the family of an address, with the mark that keeps the replies in its network.
   typealias MakeSocket = (IPAddress) throws(SystemError) -> Socket
@@ -21,7 +21,7 @@ public final class ClientAddressWay: Sendable {
   /// When the way was last found closed, by client.
   private let closed: Mutex<[IPAddress: Instant]> = Mutex([:])
 
-  /// The clients whose applications have lately seen the node's address instead.
+  /// The clients whose applications have lately seen the stand-in instead.
   public func hiddenClients(at now: Instant) -> [IPAddress] {
     closed.withLock { $0.filter { now - $0.value < SocketLimits.closedWayReportedFor }.map(\.key) }
   }

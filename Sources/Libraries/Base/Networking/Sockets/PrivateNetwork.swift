@@ -118,13 +118,16 @@ public final class PrivateNetwork: Sendable {
     return socket
   }
 
-  /// The same from a client's address, where the application can answer that.
+  /// The same from a client's address, or from the stand-in, where the application can answer that.
   func connect(port: UInt16, as client: IPAddress) throws(SystemError) -> Socket {
     let server = address(ofPort: port, for: client)
-    guard client.isV6 == server.isV6, hasRoute(to: client),
-      let socket = try clientAddresses.connect(to: .ip(server, port: port), as: client, among: listeners, make: makeSocket)
-    else { return try connect(port: port, from: nil) }
-    return socket
+    let standIn = TransparentProxy.standIn(isV6: server.isV6)
+    for source in client.isV6 == server.isV6 && hasRoute(to: client) ? [client, standIn] : [standIn] {
+      if let socket = try clientAddresses.connect(to: .ip(server, port: port), as: source, among: listeners, make: makeSocket) {
+        return socket
+      }
+    }
+    return try connect(port: port, from: nil)
   }
 
   /// Begins to connect as the container itself would: from its address, by its routes, and through the engine's packet rules.

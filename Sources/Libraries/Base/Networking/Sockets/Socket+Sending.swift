@@ -25,6 +25,14 @@ extension Socket {
     }
   }
 
+  /// The kernel's smoothed round-trip time; zero until it has measured one.
+  public static func roundTrip(of descriptor: Int32) -> Duration {
+    var info = tcp_info()
+    var length = socklen_t(MemoryLayout<tcp_info>.size)
+    _ = getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length)
+    return .microseconds(info.tcpi_rtt)
+  }
+
   /// The bytes that the peer's kernel has not confirmed.
   public static func unacknowledgedBytes(of descriptor: Int32) -> Int {
     var count: Int32 = 0

@@ -68,6 +68,6 @@ extension Rights {
   /// The command that adds an entry to a worker node's grant.
   public func remedy(granting entry: String, to node: NodeName) -> String {
     let entries = (workers[node]?.entries.map(\.description) ?? []) + [entry]
-    return "on a control node: mesh-node grant \(node) \(entries.map { "--allow \($0)" }.joined(separator: " "))"
+    return "on a control node: mesh-node node grant \(node) \(entries.map { "--allow \($0)" }.joined(separator: " "))"
   }
 }

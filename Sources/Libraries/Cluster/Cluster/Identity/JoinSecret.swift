@@ -32,7 +32,7 @@ public struct JoinSecret: Sendable, Hashable {
       throw FileError(
         """
         there is no join secret at \(path)
-        create it on one host with: mesh-node init
+        create it on one host with: mesh-node cluster init
         then copy the file to the other hosts
         """)
     }
@@ -46,7 +46,7 @@ public struct JoinSecret: Sendable, Hashable {
       throw FileError(
         """
         \(path) is shorter than \(LinkLimits.joinSecretBytesMin) bytes; copy the file from another host of the cluster, \
-        or, for a new cluster, remove it and make one with: mesh-node init
+        or, for a new cluster, remove it and make one with: mesh-node cluster init
         """)
     }
   }
@@ -145,7 +145,7 @@ public struct JoinSecretFiles: Sendable {
         \(shared) holds another join secret than the one of this node's cluster, which is in \(kept)
         give the file back its content: cp \(kept) \(shared)
         if the cluster's secret has changed while this node was down, the others give it the new one then
-        to change the join secret of the whole cluster: mesh-node rotate-join-secret
+        to change the join secret of the whole cluster: mesh-node cluster rotate-join-secret
         """)
     }
     return (

@@ -27,7 +27,7 @@ public enum PrivateFiles {
       lines.append(
         """
         other users could read \(open.joined(separator: ", ")), and no longer can; if somebody may have, let the cluster forget \
-        this node (mesh-node forget) and start it with an empty data directory
+        this node (mesh-node node forget) and start it with an empty data directory
         """)
     }
     return lines

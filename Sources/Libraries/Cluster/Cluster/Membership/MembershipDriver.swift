@@ -132,7 +132,9 @@ final class MembershipDriver: EventHandler, TimerHandler {
   func use(linked: [NodeName]?) { swim.linked = linked }
   var localHealthScore: Int { swim.localHealthScore }
   var gracePeriod: Duration { swim.gracePeriod(at: EventLoop.monotonicNow()) }
-  var unreachedByUDP: [NodeName] { members.filter { $0.state == .alive && pings.isSilent($0.name) }.map(\.name) }
+  var unreachedByUDP: [NodeName] {
+    members.filter { $0.state == .alive && pings.isSilent($0.name, at: loop.now) }.map(\.name)
+  }
 
   func feed(_ input: SWIM.Input) {
     guard !isStopped else { return }
@@ -191,7 +193,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     guard let target = peers.destination(for: address),
       let port = ports.first(where: { $0.socket.address.ip?.isV6 == target.ip?.isV6 })
     else { return }
-    pings.sent(message)
+    pings.sent(message, at: loop.now)
     let peer = answering?.source == address ? answering?.node : nodeAt[address]
     seal.seal(message.encoded(), for: peer, at: EventLoop.monotonicNow())?.withUnsafeBytes {
       _ = port.socket.send($0, to: target)

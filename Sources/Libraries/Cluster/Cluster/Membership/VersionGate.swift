@@ -27,7 +27,7 @@ struct VersionGate {
     LinkDenial(
       .versionMismatch,
       "\(node) runs a version before 0.3.0; upgrade it to 0.3.0 first: "
-        + "install that package on its host, or replace the program there and run mesh-node reload. "
+        + "install that package on its host, or replace the program there and run mesh-node node reload. "
         + "If it was only joining, start the new program with its token again")
   }
 

@@ -74,7 +74,7 @@ public enum BackupError: Error, Hashable, Sendable, CustomStringConvertible {
 
   public var description: String {
     switch self {
-    case .notABackup: "it is not a backup; make one with: mesh-node backup FILE"
+    case .notABackup: "it is not a backup; make one with: mesh-node cluster backup FILE"
     case .damaged: "it is damaged: its bytes are not those that were written; take another backup"
     case .newerFormat(let format):
       "it has format \(format), which this version does not know; use the version that wrote it, or newer"

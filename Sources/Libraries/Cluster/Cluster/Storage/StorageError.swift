@@ -19,9 +19,9 @@ public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
 
   /// What to do where a node cannot go on with what is on its disk.
   static let lostDisk: String = """
-    let the cluster forget this node (mesh-node forget, on another one), move the data directory away and start this node again; \
+    let the cluster forget this node (mesh-node node forget, on another one), move the data directory away and start this node again; \
     if the cluster is hardened or has grown by tokens, move cluster.json away too, and join with a new token; \
-    a node without others begins anew with a backup (mesh-node restore)
+    a node without others begins anew with a backup (mesh-node cluster restore)
     """
 
   public var description: String {
@@ -43,7 +43,7 @@ public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
       "no room to write \(file) (\(detail)); make some, and start this node again if it has stopped"
     case .shortened(let file, let last, let lost):
       "\(file) ends at entry \(last), but had entry \(lost): the disk has lost changes that no other voter holds; "
-        + "begin anew with a backup (mesh-node restore), or go on with what is left (mesh-node recover-quorum)"
+        + "begin anew with a backup (mesh-node cluster restore), or go on with what is left (mesh-node cluster recover-quorum)"
     case .io(let file, let detail):
       "writing \(file) failed (\(detail)); check the disk, then start this node again"
     }

@@ -76,7 +76,8 @@ public enum Outcome: Hashable, Sendable {
           + "make a new one with: mesh-node token create"
       case .tokenExpired: "the join token has expired; make a new one with: mesh-node token create"
       case .tokenUsed: "the join token was used as often as it may be; make a new one with: mesh-node token create"
-      case .nameInUse: "another node has this name; choose another, or let the cluster forget that one: mesh-node forget NAME"
+      case .nameInUse:
+        "another node has this name; choose another, or let the cluster forget that one: mesh-node node forget NAME"
       case .unknownNode: "the cluster knows no such node"
       case .malformedKey: "the key has a wrong length"
       case .unsignedToken: "the cluster takes only tokens that are proved by a signature by now; try again"

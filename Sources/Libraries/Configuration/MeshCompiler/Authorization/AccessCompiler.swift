@@ -89,6 +89,7 @@ struct AccessCompiler: Sendable {
   mutating func apply(
     to workloads: inout [LocalWorkload], _ gateways: inout [GatewayListener], _ store: WorkloadStore, _ catalog: ServiceCatalog
   ) -> [Int: AccessPolicies] {
+    defer { closePrivatePorts(of: &workloads, store) }
     if policies.isEmpty { return [:] }
     var asked: [Known] = []
     for index in workloads.indices {
@@ -105,6 +106,22 @@ struct AccessCompiler: Sendable {
     if !others.isEmpty { leaving[AccessPolicies.otherServices] = others }
     known = asked
     return leaving
+  }
+
+  private func closePrivatePorts(of workloads: inout [LocalWorkload], _ store: WorkloadStore) {
+    let records = workloads.map { store.entries[$0.workload].record }
+    for (index, record) in records.enumerated() {
+      guard let ports = PrivatePorts(of: record, among: records, rootNamespace: selection.rootNamespace) else { continue }
+      workloads[index].access = ports.closed(in: workloads[index].access)
+      workloads[index].accessByService = workloads[index].accessByService.mapValues(ports.closed)
+    }
+  }
+
+  /// Whether some namespace, or the mesh, has a policy that allows nothing.
+  var hasDefaultDeny: Bool {
+    policies.all.contains {
+      $0.authorization.map { $0.spec.action == .allow && $0.spec.rules.isEmpty && !$0.spec.target.isChosen } == true
+    }
   }
 
   private mutating func apply(to listener: inout GatewayListener, of record: WorkloadRecord, _ asked: inout [Known]) {

@@ -9,6 +9,8 @@ public struct AdoptionPlanner {
   private let survey: HostSurvey
   private let wishes: AdoptionWishes
   private let lookUp: (String) -> [IPAddress]
+  /// Tries ports of this host from elsewhere.
+  public var probe: ([SocketAddress]) -> [PortExposure] = { _ in [] }
 
   /// - Parameter lookUp: the addresses of a name for a program of the host that is not captured.
   public init(_ survey: HostSurvey, _ wishes: AdoptionWishes, lookUp: @escaping (String) -> [IPAddress]) {
@@ -42,7 +44,7 @@ public struct AdoptionPlanner {
     plan.warnings = survey.gaps
     plan.floatingAddresses = survey.floatingAddresses.map { "\($0)" }.sorted()
     plan.warnings += plan.floatingAddresses.map {
-      "calls to \($0) pass the mesh by, and STRICT will refuse them; to let them follow its holder: mesh-node floating-address add \($0)"
+      "calls to \($0) pass the mesh by, and STRICT will refuse them; to let them follow its holder: mesh-node workload floating-address add \($0)"
     }
     if !plan.steps.isEmpty { plan.warnings.append(AttachedUnit.noteOnTimeouts) }
     if !survey.guards.isEmpty, !plan.steps.isEmpty {
@@ -230,7 +232,9 @@ public struct AdoptionPlanner {
     let software = KnownSoftware(program)
     let found = ports(of: program)
     let ports = found.offered.map { AdoptionPlan.Port(number: $0, protocol: software.protocolName(of: $0) ?? "auto") }
-    let named = (program.kind == .container ? ["--container"] : []) + [program.attachName]
+    // `attach` of a socket unit would offer its ports on loopback.
+    let service = ports.isEmpty && !found.onLoopback.isEmpty ? program.starts : nil
+    let named = (program.kind == .container ? ["--container"] : []) + [service ?? program.attachName]
     var arguments = ["attach"] + (program.selector?.arguments ?? named)
     arguments += ["--service", name, "--service-account", name]
     for port in ports {
@@ -249,6 +253,12 @@ public struct AdoptionPlanner {
       arguments += roles.arguments
       warnings.append(roles.warning)
     }
+    let places =
+      program.kind == .container ? [] : found.offered.map { SocketAddress.ip(found.address ?? survey.nodeAddress, port: $0) }
+    let exposures = zip(found.offered, probe(places))
+    arguments += program.kind == .container ? PortExposure.argumentsForContainers : exposures.flatMap { $1.arguments(for: $0) }
+    let remarks = exposures.flatMap { port, exposure in exposure.warnings.map { ($0, ["\(port)"]) } }
+    warnings += Dictionary(remarks, uniquingKeysWith: +).map { "port \($0.value.joined(separator: ", ")) \($0.key)" }.sorted()
     arguments += wishes.options + (program.kind == .container ? [] : ["--now"])
     let probed = program.kind == .service && !software.isProxy ? ports.filter { $0.protocol == "auto" } : []
     return AdoptionPlan.Step(
@@ -285,8 +295,9 @@ public struct AdoptionPlanner {
     }
     guard program.kind == .container else { return warnings }
     note(Set(ports.offered).subtracting(program.publishedPorts)) {
-      "port \($0) is not published; all workloads of the mesh can call it, until a policy says otherwise"
+      "port \($0) is not published; it stays closed to other hosts and networks until an ALLOW policy applies"
     }
+    note(program.publishedPorts) { "port \($0) is published; the mesh leads all workloads there, past any firewall" }
     return warnings
   }
 
@@ -297,7 +308,7 @@ public struct AdoptionPlanner {
     return step.ports[0].protocol == "tcp" ? 0 : 1
   }
 
-  private static func list(_ items: [String]) -> String {
+  static func list(_ items: [String]) -> String {
     let shown = 6
     return items.prefix(shown).joined(separator: ", ") + (items.count > shown ? " and \(items.count - shown) more" : "")
   }

@@ -11,6 +11,8 @@ public struct HostSurvey: Sendable {
     public let id: String
     /// The name under which others know a container, such as that of its Compose service.
     public var alias: String?
+    /// The first process of a container.
+    public var process: Int32?
     /// The Compose project of a container.
     public var project: String?
     /// Selects a container of Nomad, or a pod, together with its replicas and successors.

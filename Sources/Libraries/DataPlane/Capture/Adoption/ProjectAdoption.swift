@@ -35,14 +35,17 @@ struct ProjectAdoption {
   private func step(for project: String, _ programs: [Program], _ members: [Program]) -> AdoptionPlan.Step {
     let services = Set(programs.compactMap(\.alias))
     let left = Set(members.filter { $0.obstacle == nil }.compactMap(\.alias)).subtracting(services).sorted()
-    var warnings = ["all workloads of the mesh can call its services, also at unpublished ports, until a policy says otherwise"]
+    var warnings = ["its unpublished ports stay closed to other hosts and networks until an ALLOW policy applies"]
     let published = Set(programs.filter { !$0.publishedPorts.isEmpty }.compactMap(\.alias)).sorted()
     if !published.isEmpty {
+      let ports = Set(programs.flatMap { program in program.publishedPorts.map { "\(program.alias ?? ""):\($0)" } })
+      warnings.append("the mesh leads all workloads to \(ports.sorted().joined(separator: ", ")), past any firewall")
       warnings.append("STRICT and ALLOW policies will refuse the outside clients of \(published.joined(separator: ", "))")
     }
     return AdoptionPlan.Step(
       kind: .project, program: project, service: services.sorted().joined(separator: ", "), ports: [],
-      arguments: ["attach", "--compose", project] + left.flatMap { ["--except", $0] } + wishes.options, warnings: warnings,
+      arguments: ["attach", "--compose", project] + left.flatMap { ["--except", $0] } + PortExposure.argumentsForContainers
+        + wishes.options, warnings: warnings,
       possibleHTTPPorts: [])
   }
 }

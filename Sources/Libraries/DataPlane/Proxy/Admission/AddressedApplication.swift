@@ -44,7 +44,13 @@ struct HostAddresses {
 
   /// The application of this node that a connection to this address gets to.
   mutating func application(at address: SocketAddress, in state: ServingState, now: Instant) -> AddressedApplication? {
-    application(at: address, among: state.inboundTargets, now: now)
+    guard let found = application(at: address, among: state.inboundTargets, now: now) else { return nil }
+    if found.isRegistered || !state.otherPorts.isOfOtherServer(address, thanLocal: found.target.localWorkload) { return found }
+    // That server may be a workload too, which has not declared the port.
+    guard let owner = state.otherPorts.owner(at: address).workload.flatMap({ state.localWorkload(key: $0) }) else { return nil }
+    return state.inboundTargets.otherPort(found.target.port, ofLocal: owner).map {
+      AddressedApplication(target: $0, isRegistered: false)
+    }
   }
 
   @inline(__always) fileprivate mutating func application(

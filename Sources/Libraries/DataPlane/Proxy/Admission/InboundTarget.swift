@@ -104,7 +104,8 @@ struct InboundTargets: Sendable {
   ) {
     // Units share their address, and one must not get a connection that was made to another.
     var target = InboundTarget(
-      localWorkload: index, port: OtherPorts.number, service: workload.ownService, protocol: .auto, declared: .auto,
+      localWorkload: index, port: OtherPorts.number, service: workload.ownService, protocol: .auto,
+      declared: OtherPorts.declaration(in: facts.labels),
       endpoint: UpstreamKey.endpoint("\(facts.key) \(workload.address)", OtherPorts.number))
     target.isAmbiguous = true
     target.isLegacyHTTP = LegacyHTTP.isSet(in: facts.labels)

@@ -61,7 +61,8 @@ extension Exchange {
     if !attempt.preface.isEmpty { keepForClient(&key) }
     // With a pool for each client, each would get its first connection past the application's `maxConnections`.
     let isLimited = target.cluster != nil && inboundAdmission?.limits?.pool.maxConnections != nil
-    let client = isLimited ? nil : lend(&state) { $0.clientAddresses.client(of: caller, at: target) }
+    var client = lend(&state) { $0.clientAddresses.client(of: caller, at: target) }
+    if isLimited { client = client.map { TransparentProxy.standIn(isV6: $0.isV6) } }
     if let client { key.keep(for: client) }
     let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
     guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }
@@ -189,8 +190,7 @@ extension Exchange {
     var written = (policy ?? limits?.pool)?.connectTimeout ?? snapshot.settings.connectTimeout
     // A caller on this node has a limit of its own, and the application may have a shorter one.
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
-    let timeout = ConnectTimeout(
-      written: written, isMesh: key.security == .mesh, to: attempt.endpoint, among: cluster?.endpoints ?? [])
+    let timeout = attempt.endpoint?.connectTimeout(written) ?? written
     let origin =
       inboundAdmission == nil ? CallOrigin(of: caller, isPassedThrough: cluster?.discovery == .originalDestination) : .node
     do throws(ProxyError.ConnectFailure) {
@@ -203,7 +203,7 @@ extension Exchange {
         let connection = try worker.connector.openUpstream(
           key, to: address, security, policy, load, limits, state, preface: attempt.preface, from: origin)
         attempt.upstream = connection
-        try connection?.open(for: self, within: timeout.total)
+        try connection?.open(for: self, within: timeout)
       }
       if attempt.upstream == nil { waitForConnection(policy) }
     } catch {

@@ -281,6 +281,17 @@ extension Exchange: UpstreamObserver {
     return carryOut(RetryDecision(input, random: &worker.random), for: input)
   }
 
+  var hasOtherEndpoint: Bool {
+    caller.pinnedEndpoint == nil && worker.hasEndpoint(besides: attempt.endpoint, in: routing.cluster, of: state)
+  }
+
+  func wouldRetry(after failure: UpstreamFailure) -> Bool {
+    guard phase == .connecting || phase == .sending, let outcome = failure.outcome else { return false }
+    var input = retryInput(after: outcome)
+    failure.describe(in: &input)
+    return RetryDecision(input, random: &worker.random).sendsAgain
+  }
+
   private func retryInput(after outcome: AttemptOutcome) -> RetryInput {
     var input = RetryInput(policy: retryPolicy, outcome: outcome, method: head.method)
     input.retriesDone = retries.count
@@ -322,10 +333,10 @@ extension Exchange: UpstreamObserver {
     return true
   }
 
-  /// A node that did not answer for seconds does not a moment later, and there is no other.
+  /// Every endpoint has been tried, and the last one has timed out at a node whose return nobody awaits.
   private func isHopeless(_ failure: UpstreamFailure) -> Bool {
     guard attempt.isMesh, failure.reason == .connect(.timedOut), let cluster = routing.cluster,
-      snapshot.clusters.indices.contains(cluster)
+      snapshot.clusters.indices.contains(cluster), !worker.state.awaitsNode(of: attempt.endpoint)
     else {
       return false
     }

@@ -116,6 +116,8 @@ final class FilteredEnd: TCPEnd {
     get { inner.observer }
     set { inner.observer = newValue }
   }
+  var undeliveredBytes: Int { inner.undeliveredBytes }
+  var isBroken: Bool { inner.isBroken }
   var greeting: [UInt8] { inner.greeting }
   var addressText: String { inner.addressText }
   var localAddressText: String { inner.localAddressText }

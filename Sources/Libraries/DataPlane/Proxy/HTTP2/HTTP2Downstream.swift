@@ -82,7 +82,7 @@ final class HTTP2Downstream: Downstream {
 
   /// The stream is gone; told before the exchange is over, it means that the client gave up.
   func closed(_ end: HTTP2StreamEnd) {
-    if end.code == .noError, hasEnded { exchange.tunnel?.takeAllThatCame() }
+    exchange.tunnel?.takeAllThatCame(hasEnded: hasEnded)
     release()
     exchange.clientGone(end.cause)
   }

@@ -3,6 +3,15 @@ import HTTPCodec
 import Networking
 import Primitives
 
+/// How a connection came to its end, for the requests it carried.
+struct HTTP2UpstreamEnd {
+  var reason: UpstreamFailure.Reason
+  /// When the peer was heard for the last time.
+  var lastReceived: Instant
+  /// It did not answer when it was asked for a sign of life.
+  var isSilent: Bool = false
+}
+
 /// One try as a stream of an HTTP/2 connection to an endpoint. Used for stream after stream of its connection.
 final class HTTP2Upstream: Upstream, TurnHandler {
   private let connection: HTTP2UpstreamConnection
@@ -208,10 +217,13 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   }
 
   /// The stream ended without a complete response.
-  func closed(_ end: HTTP2StreamEnd, of stream: HTTP2Stream, connectionEnd: HTTP2UpstreamConnection.End?) {
+  func closed(_ end: HTTP2StreamEnd, of stream: HTTP2Stream, connectionEnd: HTTP2UpstreamEnd?) {
     guard self.stream === stream else { return }
     // Held bytes of a complete response go out first.
-    if hasEnded { return self.stream = nil }
+    if hasEnded, !isTunnel || requestIsWhole { return self.stream = nil }
+    let began = use
+    while isTunnel, isPaused, use == began { resume() }
+    guard use == began else { return }
     var failure = UpstreamFailure(.reset, isSent: !end.isNotProcessed)
     failure.cause = end.cause
     if let refusal = end.refusal {
@@ -230,17 +242,25 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     fail(failure)
   }
 
+  var hasOtherEndpoint: Bool { observer?.hasOtherEndpoint == true }
+
+  func wouldRetry(after end: HTTP2UpstreamEnd) -> Bool { observer?.wouldRetry(after: failure(at: end)) == true }
+
   /// Fails as if the connection had ended, which stays for its other streams.
-  func abandon(_ end: HTTP2UpstreamConnection.End) {
-    guard let stream, !hasEnded else { return }
-    session.reset(stream, .cancel)
-    var failure = UpstreamFailure(end.reason)
-    describe(end, in: &failure)
-    if failure.isBetweenSites { failure.isSilent = false }
-    fail(failure)
+  func abandon(_ end: HTTP2UpstreamEnd) {
+    guard !hasEnded else { return }
+    if let stream { session.reset(stream, .cancel) } else { connection.stopWaiting(self) }
+    fail(failure(at: end))
   }
 
-  private func describe(_ end: HTTP2UpstreamConnection.End, in failure: inout UpstreamFailure) {
+  private func failure(at end: HTTP2UpstreamEnd) -> UpstreamFailure {
+    var failure = stream == nil ? UpstreamFailure(.notProcessed, isSent: false) : UpstreamFailure(end.reason)
+    describe(end, in: &failure)
+    if failure.isBetweenSites { failure.isSilent = false }
+    return failure
+  }
+
+  private func describe(_ end: HTTP2UpstreamEnd, in failure: inout UpstreamFailure) {
     failure.isStale = end.lastReceived < openedAt
     failure.isSilent = end.isSilent
     // A silent node is reported as lost.
@@ -273,7 +293,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   func cancel() {
     guard observer != nil else { return }
     if let stream {
-      session.reset(stream, .cancel)
+      isEstablishedTunnel ? session.cut(stream, .cancel) : session.reset(stream, .cancel)
       connection.flush()
     } else {
       connection.stopWaiting(self)

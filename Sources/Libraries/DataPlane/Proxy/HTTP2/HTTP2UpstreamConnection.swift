@@ -10,15 +10,6 @@ import Traffic
 final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private enum Phase { case connecting, handshake, ready, closed }
 
-  /// How it came to its end, for the requests it carried.
-  struct End {
-    var reason: UpstreamFailure.Reason
-    /// When the peer was heard for the last time.
-    var lastReceived: Instant
-    /// It did not answer when it was asked for a sign of life.
-    var isSilent = false
-  }
-
   let worker: Worker
   let key: UpstreamKey
   let session: HTTP2Session
@@ -28,7 +19,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var stream: ByteStream
   private var registration: Registration?
   private var carrier: HTTP2Carrier?
-  private(set) var end: End?
+  private(set) var end: HTTP2UpstreamEnd?
 
   /// Requests that wait for the connection to be there.
   private var waiting: [HTTP2Upstream] = []
@@ -43,15 +34,18 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var touched: [any UpstreamObserver] = []
 
   private var timer = TimerToken.none
-  private(set) var timeout: ConnectTimeout = .init(.zero)
+  private(set) var timeout: Duration = .zero
   private var idleSince: Instant
   private let openedAt: Instant
   private var silence: SilenceWatch
+  /// Set towards another host of this site.
+  private var peer: PeerWatch?
+  private var peerTimer: TimerToken = .none
   /// Established tunnels among the active streams, and when one of them last sent something.
   private var tunnels = 0
   private var tunnelWroteAt = Instant.zero
   private var isWatchedByKernel = false
-  /// The peer has missed a ping and was not heard since: the connection is kept for its idle tunnels alone.
+  /// Until the peer is heard on this connection, new requests take another one.
   private var isUnresponsive = false
 
   /// Until then it counts as busy with a bulk stream, and new requests prefer another connection.
@@ -69,51 +63,47 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   var tls: TLSSession? { carrier?.tls }
 
   init(
-    _ stream: consuming ByteStream, to address: SocketAddress, by route: SiteRoute?, key: UpstreamKey, terms: UpstreamTerms,
+    _ stream: consuming ByteStream, to address: SocketAddress, by mesh: Endpoint.MeshRoute?, key: UpstreamKey,
+    terms: UpstreamTerms,
     worker: Worker
   ) {
     self.stream = stream
     self.key = key
     self.terms = terms
     self.worker = worker
+    let route = mesh?.site
     self.route = route
+    if let mesh, route == nil { peer = PeerWatch(mesh, at: address, on: worker) }
     news = route.flatMap { worker.state.foreign?.news(of: $0) }
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.security == .mesh
-    var limits: HTTP2Limits = isMesh ? .mesh : .upstream
-    if route != nil {
-      limits.streamWindow = ProxyLimits.streamWindowOfSite
-      limits.limitsFlight = true
-    }
-    if let known = worker.http2Upstreams.streamLimit(of: key) {
-      limits.streamsBeforeSettings = min(limits.streamsBeforeSettings, max(1, known))
-    }
-    session = HTTP2Session(.client, limits: limits)
+    session = HTTP2Session(.client, limits: worker.http2Upstreams.limits(for: key, isToSite: route != nil))
     openedAt = worker.loop.now
-    silence = SilenceWatch(of: route != nil ? .site : isMesh ? .node : .application, keepAlive: terms.keepAlive, at: openedAt)
+    silence = SilenceWatch(isToSite: route != nil, keepAlive: terms.keepAlive, at: openedAt)
     idleSince = openedAt
   }
 
   /// Watches the connecting socket; waiting requests hear whether it succeeded.
-  func open(within timeout: ConnectTimeout) throws(ProxyError.ConnectFailure) {
+  func open(within timeout: Duration) throws(ProxyError.ConnectFailure) {
     do throws(SystemError) {
       registration = try worker.loop.register(stream.descriptor, self)
     } catch {
       throw .unreachable
     }
     self.timeout = timeout
-    timer = worker.loop.schedule(after: timeout.forHost, self)
+    timer = worker.loop.schedule(after: timeout, self)
+    if peer != nil { checkPeer(after: ReachLimits.pingInterval.lowerBound) }
   }
 
   // MARK: Requests
 
   var isReady: Bool { phase == .ready }
-  var works: Bool { phase == .ready && !isUnresponsive }
 
   /// Another request can be put on it, now or once it is there.
   var hasRoom: Bool {
     switch phase {
-    case .connecting, .handshake: waiting.count < min(session.availableStreams, terms.streamsMax, terms.requestsMax)
+    case .connecting, .handshake:
+      !isUnresponsive && waiting.count < min(session.availableStreams, terms.streamsMax, terms.requestsMax)
     case .ready: !isRetired && !isUnresponsive && session.availableStreams > 0 && active < terms.streamsMax
     case .closed: false
     }
@@ -146,21 +136,17 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   func tunnelWrote() {
     tunnelWroteAt = worker.loop.now
-    if isMesh, works, terms.keepAlive == nil { expectAnswer() }
+    if isMesh, phase == .ready, terms.keepAlive == nil { expectAnswer() }
   }
 
   private var requests: [HTTP2Upstream] { session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) } }
 
-  /// Somebody waits for the peer. Towards another site, only those count who could go another way.
-  private var isAwaited: Bool {
-    guard !isUnresponsive else { return false }
-    if route != nil { return requests.contains(where: \.canBeSentAgain) }
-    return active > tunnels || tunnels > 0 && tunnelWroteAt >= silence.heardAt
-  }
+  /// Somebody waits for another site who could go another way.
+  private var isAwaited: Bool { route != nil && !isUnresponsive && requests.contains(where: \.canBeSentAgain) }
 
-  /// A node that was silent for long may be gone without a word, so a PING goes along with the request.
   @inline(__always) private func expectAnswer() {
-    if silence.needsLook(at: worker.loop.now) { look(for: .request) }
+    if let delay = peer?.connection.noteCall(at: worker.loop.now) { checkPeer(after: delay) }
+    if silence.needsLook(at: worker.loop.now), !isUnresponsive { look(for: .request) }
   }
 
   func streamReleased(_ request: HTTP2Upstream) {
@@ -275,7 +261,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     }
     self.carrier = carrier
     phase = .ready
-    silence.hear(at: worker.loop.now)
+    hear()
     look(for: .timer)
     for request in exchange(&waiting, with: []) { request.observer?.upstreamConnected(request) }
     if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
@@ -289,11 +275,11 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   func timerFired(_ token: TimerToken) {
+    if token == peerTimer { return checkPeer() }
     guard token == timer else { return }
     timer = .none
     let now = worker.loop.now
     switch phase {
-    case .handshake where now < openedAt + timeout.total: return schedule(openedAt + timeout.total - now)
     case .connecting, .handshake: return failed(.connect(.timedOut))
     case .closed: return
     case .ready: break
@@ -316,23 +302,83 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func look(for cause: SilenceWatch.Cause) {
     let now = worker.loop.now
     let (sendsPing, again) = silence.look(at: now, for: cause, isAwaited: cause == .request || isAwaited)
-    if sendsPing {
-      session.ping(0)
-      flush()
-    }
+    if sendsPing { ping() }
     let next = min(now + min(again ?? terms.idleTimeout, terms.idleTimeout), retiresAt)
     schedule(silence.missed(at: now) == nil ? max(next - now, ProxyLimits.idleCheckMin) : .zero)
   }
 
-  /// Fails what waits for the peer. Tunnels to another node stay, as plain TCP connections would. To another site, where lines pause
-  /// for longer, so does all else that cannot be sent again; the borders end that if the line stays silent.
+  private func ping() {
+    session.ping(0)
+    flush()
+  }
+
+  @inline(__always) private func hear() {
+    silence.hear(at: worker.loop.now)
+    peer?.hear(on: worker)
+    isUnresponsive = false
+  }
+
+  /// Lines to another site pause for long, so all that cannot be sent again stays. The borders end it if the line stays silent.
   private func missed(_ ping: SilenceWatch.Ping) {
-    let requests = requests
-    let awaiting = requests.filter { route == nil ? !$0.isEstablishedTunnel : $0.canBeSentAgain }
-    guard isMesh, !ping.isKeepAlive, awaiting.count < requests.count else { return giveUp() }
+    guard !ping.isKeepAlive else { return giveUp(isSilent: true) }
     isUnresponsive = true
     silence.forgetPing()
-    for request in awaiting { request.abandon(End(reason: .reset, lastReceived: silence.heardAt, isSilent: true)) }
+    abandon(where: \.canBeSentAgain)
+  }
+
+  // MARK: The peer's state
+
+  /// Takes the state of the peer from a new snapshot.
+  func followPeer() {
+    guard phase != .closed, peer?.follow(worker.state) == true else { return }
+    if peer?.reach == .reached {
+      // TCP may back off for seconds yet, and a host that has restarted answers the PING with a reset.
+      let isStalled = peer?.isDoubting == true && worker.loop.now - silence.heardAt >= ReachLimits.outageMin
+      isUnresponsive = true
+      peer?.connection.ask(at: worker.loop.now)
+      if isReady { ping() }
+      if isStalled { abandon(blaming: false) { (!isReady || $0.canBeSentAgain) && $0.wouldRetry(after: silentEnd) } }
+    }
+    checkPeer()
+  }
+
+  private func checkPeer(after delay: Duration?) {
+    worker.loop.cancel(peerTimer)
+    peerTimer = delay.map { worker.loop.schedule(after: $0, self) } ?? .none
+  }
+
+  private func checkPeer() {
+    guard phase != .closed, let reach = peer?.reach else { return }
+    // An idle tunnel that has to stay gets no PING, which TCP would retransmit ever more slowly.
+    let isAwaited =
+      !isReady || active > tunnels || tunnels > 0 && tunnelWroteAt >= silence.heardAt
+      || reach == .lost && requests.contains(where: \.hasOtherEndpoint)
+    let descriptor = carrier?.descriptor ?? stream.descriptor
+    guard let verdict = peer?.check(descriptor, heardAt: silence.heardAt, isAwaited: isAwaited, on: worker) else { return }
+    checkPeer(after: verdict.again)
+    if verdict.sendsPing { ping() }
+    guard verdict.reach != .reached else { return }
+    // An operator's `http2KeepAlive` decides by itself when the connection has failed.
+    if verdict.reach == .lost, isReady ? terms.keepAlive == nil : reach == .lost {
+      isUnresponsive = true
+      return isReady ? abandon { !$0.isEstablishedTunnel || $0.hasOtherEndpoint } : failed(.connect(.timedOut))
+    }
+    let mayReconnect = reach == .reached && isReady
+    if mayReconnect { isUnresponsive = true }
+    abandon(blaming: reach == .reached) { (mayReconnect || $0.hasOtherEndpoint) && $0.wouldRetry(after: silentEnd) }
+  }
+
+  private var silentEnd: HTTP2UpstreamEnd { HTTP2UpstreamEnd(reason: .reset, lastReceived: silence.heardAt, isSilent: true) }
+
+  /// Fails the chosen requests. A connection that has no others ends.
+  ///
+  /// - Parameter blaming: the endpoint is to rest, since the state of its node does not keep calls away.
+  private func abandon(blaming: Bool = true, where isChosen: (HTTP2Upstream) -> Bool) {
+    let chosen = (requests + waiting + waitingForSettings).filter(isChosen)
+    if chosen.count == active, isReady, blaming || active > 0 { return giveUp(isSilent: blaming) }
+    var end = silentEnd
+    end.isSilent = blaming
+    for request in chosen { request.abandon(end) }
     flushTouched()
     flush()
   }
@@ -340,30 +386,29 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   // MARK: The end
 
   /// The connection did not come about, or broke: all requests on it fail.
-  private func failed(_ reason: UpstreamFailure.Reason, isSilent: Bool = false) {
+  private func failed(_ reason: UpstreamFailure.Reason) {
     guard phase != .closed else { return }
-    if isMesh, route == nil, phase == .connecting, !worker.http2Upstreams.reaches(key) {
-      worker.unreachedNodes?.note(addressText)
-    }
-    close(reason, isSilent: isSilent)
+    if phase == .connecting { peer?.doubt(roundTrip: .zero, on: worker) }
+    close(reason, isSilent: false)
   }
 
-  /// The peer is silent. Its requests fail or go elsewhere, so they must not reach it when it returns.
-  private func giveUp() {
+  /// The requests fail or go elsewhere, so they must not reach the peer when it returns.
+  private func giveUp(isSilent: Bool) {
     carrier?.reset()
-    failed(.reset, isSilent: true)
+    close(.reset, isSilent: isSilent)
   }
 
   private func close(_ reason: UpstreamFailure.Reason, isSilent: Bool) {
     phase = .closed
     worker.http2Upstreams.remove(self)
+    checkPeer(after: nil)
     if timer != .none { worker.loop.cancel(timer) }
     timer = .none
     if let registration { worker.loop.deregister(registration) }
     registration = nil
     stream.close()
     worker.connector.upstreamClosed(key, terms)
-    end = End(reason: reason, lastReceived: silence.heardAt, isSilent: isSilent)
+    end = HTTP2UpstreamEnd(reason: reason, lastReceived: silence.heardAt, isSilent: isSilent)
     session.connectionLost()
     let requests = waiting + waitingForSettings
     waiting = []
@@ -382,8 +427,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
 extension HTTP2UpstreamConnection: HTTP2CarrierOwner {
   func carrierReceived(_ carrier: HTTP2Carrier) {
-    silence.hear(at: worker.loop.now)
-    isUnresponsive = false
+    hear()
     flushTouched()
   }
 

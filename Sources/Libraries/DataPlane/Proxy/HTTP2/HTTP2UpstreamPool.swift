@@ -9,13 +9,13 @@ struct HTTP2UpstreamPool {
   private var retired: [ObjectIdentifier: HTTP2UpstreamConnection] = [:]
 
   /// A connection that takes a request, or will when it is there. One that is busy is better than one that is not there yet.
-  /// One that may wait for a restart is only for requests whose `timeout` is the same: others would rather go elsewhere.
-  func connection(for key: UpstreamKey, at now: Instant, within timeout: ConnectTimeout? = nil) -> HTTP2UpstreamConnection? {
+  /// Several clusters share the connections to a node, so one that is still being opened is only for requests with its `timeout`.
+  func connection(for key: UpstreamKey, at now: Instant, within timeout: Duration? = nil) -> HTTP2UpstreamConnection? {
     guard let candidates = connections[key] else { return nil }
     var best: HTTP2UpstreamConnection?
     for connection in candidates where connection.hasRoom && !connection.isBurdened {
       if connection.isReady, now >= connection.bulkUntil { return connection }
-      if !connection.isReady, connection.timeout.waitsForRestart, connection.timeout.total != timeout?.total { continue }
+      if !connection.isReady, connection.isMesh, connection.timeout != timeout { continue }
       if best == nil || connection.isReady && best?.isReady == false { best = connection }
     }
     return best
@@ -34,7 +34,16 @@ struct HTTP2UpstreamPool {
     return all.count < ProxyLimits.connectionsBesideBulk && all.allSatisfy(\.isReady)
   }
 
-  func reaches(_ key: UpstreamKey) -> Bool { connections[key]?.contains(where: \.works) == true }
+  /// The limits with which a new connection begins.
+  func limits(for key: UpstreamKey, isToSite: Bool) -> HTTP2Limits {
+    var limits: HTTP2Limits = key.security == .mesh ? .mesh : .upstream
+    if isToSite {
+      limits.streamWindow = ProxyLimits.streamWindowOfSite
+      limits.limitsFlight = true
+    }
+    if let known = streamLimit(of: key) { limits.streamsBeforeSettings = min(limits.streamsBeforeSettings, max(1, known)) }
+    return limits
+  }
 
   mutating func add(_ connection: HTTP2UpstreamConnection) { connections[connection.key, default: []].append(connection) }
 

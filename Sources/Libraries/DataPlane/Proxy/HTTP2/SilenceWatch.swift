@@ -2,15 +2,10 @@ import Primitives
 import SnapshotModel
 
 /// Decides when the peer of an HTTP/2 connection gets a PING, and when it has missed one. Any bytes count as the answer.
+///
+/// An application gets only the operator's pings: it may be too busy to answer, or take them for an attack (gRPC, `too_many_pings`).
+/// Towards another site, one connection cannot tell a short pause from a failure, so the borders' news decides.
 struct SilenceWatch: Sendable {
-  enum Peer: Sendable {
-    /// It may be too busy to answer, or take pings for an attack (gRPC, `too_many_pings`). So it gets only the operator's.
-    case application
-    case node
-    /// A node of another site. One connection cannot tell a short pause from a failure, so the borders' news decides.
-    case site
-  }
-
   /// Why the owner looks.
   enum Cause: Sendable {
     case timer
@@ -27,24 +22,17 @@ struct SilenceWatch: Sendable {
   }
 
   private(set) var heardAt: Instant
-  private let peer: Peer
-  /// What holds for this kind of peer, and what the operator has written.
+  /// What holds towards another site, and what the operator has written.
   private let usual: HTTP2KeepAlive?
   private let keepAlive: HTTP2KeepAlive?
   private var ping: Ping?
   /// The owner's timer comes back before the next PING can be due.
   private var isWatching: Bool = false
 
-  init(of peer: Peer, keepAlive: HTTP2KeepAlive?, at now: Instant) {
-    self.peer = peer
+  init(isToSite: Bool, keepAlive: HTTP2KeepAlive?, at now: Instant) {
     self.keepAlive = keepAlive
     heardAt = now
-    usual =
-      switch peer {
-      case .application: nil
-      case .node: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfNode)
-      case .site: HTTP2KeepAlive(interval: ProxyLimits.silenceOfNode, timeout: ProxyLimits.pingTimeOfSite)
-      }
+    usual = isToSite ? HTTP2KeepAlive(interval: ProxyLimits.silenceOfSite, timeout: ProxyLimits.pingTimeOfSite) : nil
   }
 
   @inline(__always) mutating func hear(at now: Instant) {
@@ -83,7 +71,7 @@ struct SilenceWatch: Sendable {
     isWatching = isUsual && ping == nil
     guard let ping else { return (false, (isUsual ? usual : keepAlive).map { $0.interval - silence }) }
     // The answer may come long before the deadline, and news must find the next PING under way.
-    guard peer == .site, isUsual, let usual else { return (!wasAsking, ping.deadline - now) }
+    guard isUsual, let usual else { return (!wasAsking, ping.deadline - now) }
     return (!wasAsking, min(ping.deadline - now, usual.interval))
   }
 }

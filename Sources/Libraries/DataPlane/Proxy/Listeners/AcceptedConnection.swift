@@ -88,7 +88,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     }
     guard found > 0 else {
       if found == -Int(EAGAIN) { return }
-      return port.isMeshInbound ? afterProxyHeader() : fail("the client ended before its PROXY header")
+      // At the mesh port, this is the probe of another node.
+      return port.isMeshInbound ? close() : fail("the client ended before its PROXY header")
     }
     let isOptional = port.isMeshInbound || servers?.admitsWithoutProxyHeader == true
     switch ProxyProtocol.read(bytes.span) {

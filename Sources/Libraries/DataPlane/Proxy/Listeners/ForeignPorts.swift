@@ -9,6 +9,7 @@ public final class ForeignPorts: Sendable {
 
   private struct State {
     var wait = Duration.zero
+    var isSharing: Bool = false
     var report: Report = { _ in }
     /// When another program was last seen there.
     var taken: [SocketAddress: Instant] = [:]
@@ -38,6 +39,9 @@ public final class ForeignPorts: Sendable {
     }
   }
 
+  /// Lets listeners share their ports with a program of the same user, as the demo's `StandIn` needs.
+  public func allowSharing() { state.withLock { $0.isSharing = true } }
+
   /// Why the listener must not be opened now; nil when it may.
   ///
   /// - Parameter own: where this node listens.
@@ -52,7 +56,9 @@ public final class ForeignPorts: Sendable {
         || own.contains { $0.port == port && ($0.ip?.isUnspecified == true || address.ip?.isUnspecified == true) }
       // Workers bind with SO_REUSEPORT, which would share the port with a program of the same user that sets it, too.
       do throws(SystemError) {
-        if !mayBeOwn { try listener.isUDP ? DatagramSocket.checkAvailable(address) : Listener.checkAvailable(address) }
+        if !mayBeOwn, !state.isSharing {
+          try listener.isUDP ? DatagramSocket.checkAvailable(address) : Listener.checkAvailable(address)
+        }
       } catch {
         if error.code == EADDRINUSE { state[keyPath: taken][address] = now }
         return error
@@ -63,7 +69,7 @@ public final class ForeignPorts: Sendable {
       }
       return SystemError(
         "wait until \(address) has been free for \(Int(state.wait.inSeconds)) s, in case the program that had it is restarting "
-          + "(mesh-node reload takes it at once)", code: EADDRINUSE)
+          + "(mesh-node node reload takes it at once)", code: EADDRINUSE)
     }
   }
 

@@ -2,6 +2,7 @@ import JOSE
 import Networking
 import Primitives
 import SnapshotModel
+import Traffic
 
 /// Everything the data plane shall be: workers compare it with what they are and change the difference.
 public struct ProxyState: Sendable {
@@ -22,6 +23,8 @@ public struct ProxyState: Sendable {
   /// By team, the bytes that its plug-ins and scripts may use together.
   public var filterMemoryShares: [String: Int] = [:]
   public var endings: ConnectionEndings = .init()
+  /// The nodes that are silent or lost, by address. Their endpoints are not healthy in `snapshot`.
+  public var unreachedPeers: [String: Reach] = [:]
 
   public init(
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),

@@ -69,6 +69,7 @@ final class ServingState: Sendable {
   let otherPorts: OtherPortListeners
   let portUsers: PortUsers?
   let endings: ConnectionEndings
+  let unreachedPeers: [String: Reach]
   let filterMemoryShares: [String: Int]
   /// The `source` of an `UpstreamKey` for addresses outside the mesh. Another one when workloads have come: a connection that was
   /// made before may lead past one of them.
@@ -102,6 +103,7 @@ final class ServingState: Sendable {
     options = state.options
     portUsers = state.portUsers
     endings = state.endings
+    unreachedPeers = state.unreachedPeers
     filterMemoryShares = state.filterMemoryShares
     managers = ManagerTable(state.snapshot, state.options)
     usualManager = ConnectionManager([], of: state.snapshot.settings.proxy, state.options)
@@ -208,6 +210,9 @@ final class ServingState: Sendable {
     guard snapshot.clusters.indices.contains(cluster), let service = snapshot.clusters[cluster].service else { return nil }
     return serviceLines[service]
   }
+
+  /// Whether a call that has nowhere else to go should go on waiting for the node of this endpoint.
+  func awaitsNode(of endpoint: Endpoint?) -> Bool { endpoint?.mesh.flatMap { unreachedPeers[$0.address] } == .silent }
 }
 
 /// Requests that a workload of this node has to answer, and opaque connections that it has, counted by all workers.

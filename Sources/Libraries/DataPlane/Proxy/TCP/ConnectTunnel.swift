@@ -138,10 +138,10 @@ final class TunnelEnd: TCPEnd {
   /// Bytes may be there, or room.
   func moved() { observer?.endReady(self) }
 
-  /// Both directions of the stream have ended, but the server may not have read everything yet.
-  func takeAllThatCame() {
+  /// The stream is over, but the server may not have read everything yet.
+  func takeAllThatCame(hasEnded: Bool) {
     while (try? client?.nextBodyEvent()) == .data {}
-    hasEnded = true
+    self.hasEnded = hasEnded
   }
 
   func gone() {
@@ -193,6 +193,9 @@ final class TunnelEnd: TCPEnd {
   }
 
   var hasMore: Bool { !rest.isEmpty }
+  var heldBytes: Int { rest.count }
+  var undeliveredBytes: Int { client?.pendingOutput ?? 0 }
+  var isBroken: Bool { client == nil && !(hasEnded && hasEndedWriting) }
 
   /// A stream cannot be looked at without taking it; its rules go by what was asked for.
   func peekHello() -> ClientHello.Outcome? { .notTLS }

@@ -34,6 +34,10 @@ protocol TCPEnd: AnyObject {
   func flush()
   /// Nothing more is written; reading goes on. False when that cannot be said yet: asked again once writable.
   func endWriting() -> Bool
+  /// The written bytes that an abortive `close` would lose.
+  var undeliveredBytes: Int { get }
+  /// The other side has failed, though bytes from before may be left to read.
+  var isBroken: Bool { get }
   func close(abortively: Bool)
   /// Lets the kernel end the connection when the other host has gone.
   func startKeepAlive()
@@ -61,7 +65,7 @@ protocol TCPEndObserver: AnyObject {
 }
 
 /// Told how connecting ended, once.
-protocol TCPConnectObserver: AnyObject {
+protocol TCPConnectObserver: MovableCall {
   func connected(_ end: any TCPEnd)
   func connectFailed(_ failure: ProxyError.ConnectFailure)
 }
@@ -80,6 +84,7 @@ final class SocketEnd: TCPEnd, EventHandler {
   private var canRead: Bool = true
   /// A short read does not prove that: the end of the stream, or the bytes after an urgent mark, bring no further event.
   private var readsUntilBlocked: Bool = false
+  private(set) var isBroken: Bool = false
   /// The client waits for the answer to a CONNECT.
   var answersConnect = false
   var greeting: [UInt8] = []
@@ -118,6 +123,7 @@ final class SocketEnd: TCPEnd, EventHandler {
   func ready(_ readiness: Readiness) {
     if readiness.contains(.readable) || stream.isTLS { canRead = true }
     if !readiness.isDisjoint(with: [.peerClosed, .hangup, .error, .urgent]) { readsUntilBlocked = true }
+    if readiness.contains(.error) { isBroken = true }
     switch phase {
     case .connecting:
       guard !readiness.isDisjoint(with: [.writable, .error, .hangup]) else { return }
@@ -213,6 +219,8 @@ final class SocketEnd: TCPEnd, EventHandler {
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult { stream.write(bytes) }
 
   func flush() {}
+
+  var undeliveredBytes: Int { Socket.unacknowledgedBytes(of: stream.descriptor) }
 
   func startKeepAlive() { if phase == .open { DefaultKeepAlive.start(onIdle: stream.descriptor) } }
 

@@ -58,10 +58,13 @@ extension TCPForwarding {
     countLateFailure()
   }
 
+  /// Many servers end a whole session with a reset, as PostgreSQL does with TLS. So a server that has answered has not failed.
   func noteServerFailure() {
+    let ofTunnel = (server as? UpstreamTunnel)?.cause
+    guard bytesFromServer == 0 || isFlow || ofTunnel == .nodeLost || ofTunnel == .endedByNode else { return }
     flags.insert(.upstreamRemoteReset)
     if isFlow { flowFailed() }
-    if (server as? UpstreamTunnel)?.cause == .nodeLost { cause = .nodeLost }
+    if ofTunnel == .nodeLost { cause = .nodeLost }
     countLateFailure()
   }
 

@@ -80,8 +80,10 @@ extension TCPForwarding {
   }
 
   var backlogs: [Backlog] {
-    guard let tunnel = server as? UpstreamTunnel, tunnel.isPaused else { return [] }
-    return [Backlog(standstill: now - lastMoved, age: now - began, heldBytes: tunnel.heldBytes, drop: dropForMemory)]
+    let fromServer: Int? = (server as? UpstreamTunnel).flatMap { $0.isPaused ? $0.heldBytes : nil }
+    let fromClient: Int? = (client as? TunnelEnd).flatMap { $0.isBroken ? $0.heldBytes : nil }
+    guard let held = fromServer ?? fromClient else { return [] }
+    return [Backlog(standstill: now - lastMoved, age: now - began, heldBytes: held, drop: dropForMemory)]
   }
 
   func dropForMemory() {

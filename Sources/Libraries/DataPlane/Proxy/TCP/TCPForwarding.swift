@@ -309,7 +309,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func connectFailed(_ failure: ProxyError.ConnectFailure) {
     guard phase == .connecting else { return }
     cancel(&timer)
-    if (server as? UpstreamTunnel)?.wasCutOff == true { tried.removeLast(min(1, tried.count)) }
+    let isAwaited = failure == .timedOut && worker.state.awaitsNode(of: endpoint)
+    if isAwaited || (server as? UpstreamTunnel)?.wasCutOff == true { tried.removeLast(min(1, tried.count)) }
     // The endpoint is well, and must stay in service for the other callers of this node.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
     if result != .connectFailed { wasDenied = true }
@@ -331,6 +332,12 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     }
     if !waitForEndpoint() { refuse(refusal ?? .connectFailed) }
   }
+
+  var hasOtherEndpoint: Bool {
+    caller.pinnedEndpoint == nil && worker.hasEndpoint(besides: endpoint, in: clusterIndex, of: state)
+  }
+
+  func wouldRetry(after failure: UpstreamFailure) -> Bool { phase == .connecting && attempts < ProxyLimits.connectAttempts }
 
   private func settle(_ result: HostResult, isFailed: Bool) {
     guard let ticket, let clusterState else { return }

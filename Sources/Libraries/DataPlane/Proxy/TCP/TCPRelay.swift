@@ -13,7 +13,9 @@ protocol TCPRelayObserver: AnyObject {
 /// Moves bytes between two ends in both directions, each at the pace of its receiver.
 ///
 /// What is held is bounded: bytes that a receiver does not take at once, at most one buffer for each direction, and none
-/// while a connection is idle. Nothing here depends on time: a byte that arrives leaves in the same turn.
+/// while a connection is idle. A byte that arrives leaves in the same turn.
+///
+/// A reset keeps its place in the stream: the other end is reset once it has all that came before.
 final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   enum Ending: Equatable {
     case finished
@@ -36,6 +38,8 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     var isDone = false
     /// The kernel has refused to splice these two.
     var mustCopy = false
+    /// The sink has failed. The source may have to get rid of its bytes before it reads.
+    private(set) var discards: Bool = false
 
     init(from source: any TCPEnd, to sink: any TCPEnd) {
       self.source = source
@@ -48,6 +52,22 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
       moved &+= UInt64(bytes)
       recentBytes = recentBytes / 2 + bytes
     }
+
+    func discard() {
+      discards = true
+      held = []
+      pipe = nil
+      recentBytes = 0
+    }
+  }
+
+  /// The first failure of an end, while the other end still gets what came before it.
+  private struct Failure {
+    /// From the end that has failed.
+    let flow: Flow
+    let code: Int32
+    var delivered: Int = 0
+    var deliveredAt: Instant
   }
 
   private enum Progress: Equatable {
@@ -66,8 +86,9 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   private var isPumping = false
   private var mustPumpAgain = false
   private var isOver = false
+  private var failure: Failure?
   /// Set once one direction has ended before the other.
-  private var halfCloseTimer = TimerToken.none
+  private var timer = TimerToken.none
 
   /// The server has ended its direction while the client still had its own open.
   private(set) var hasServerEndedFirst: Bool = false
@@ -119,16 +140,20 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     client.flush()
     server.flush()
     if up.moved &+ down.moved != before { observer?.relayMoved() }
-    if up.isDone && down.isDone { return end(.finished) }
-    if up.isDone != down.isDone, halfCloseTimer == .none {
-      halfCloseTimer = worker.loop.schedule(after: ProxyLimits.halfCloseProbeDelay, self)
+    if failure != nil {
+      awaitDelivery()
+    } else if up.isDone && down.isDone {
+      end(.finished)
+    } else if up.isDone != down.isDone, timer == .none {
+      timer = worker.loop.schedule(after: ProxyLimits.halfCloseProbeDelay, self)
     }
     // Others get their turn; no edge will come for bytes that already wait.
     if budget <= 0 { worker.loop.atEndOfTurn(self) }
   }
 
-  /// Connection tracking forgets a half-closed connection after 60 silent seconds, and a later reply would be lost with it.
   func timerFired(_ token: TimerToken) {
+    guard failure == nil else { return pump() }
+    // Connection tracking forgets a half-closed connection after 60 silent seconds, and a later reply would be lost with it.
     for case let descriptor? in [client.plainDescriptor, server.plainDescriptor] {
       DefaultKeepAlive.start(onHalfClosed: descriptor)
     }
@@ -137,21 +162,30 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   // MARK: One direction
 
   private func pump(_ flow: Flow, _ budget: inout Int) {
-    while budget > 0, !flow.isDone {
+    while budget > 0, !flow.isDone, !isOver {
       switch step(flow, &budget) {
       case .moved: continue
-      case .waits: return
-      case .sourceFailed(let code): return end(flow === up ? .clientFailed(code) : .serverFailed(code))
-      case .sinkFailed(let code): return end(flow === up ? .serverFailed(code) : .clientFailed(code))
+      case .waits:
+        // No read tells of a failure while the sink is full.
+        if flow.isBulk || !flow.held.isEmpty, flow.source.isBroken { fail(sourceOf: flow, EPIPE) }
+        return
+      case .sourceFailed(let code):
+        flow.isDone = true
+        fail(sourceOf: flow, code)
+      case .sinkFailed(let code): fail(sourceOf: opposite(of: flow), code)
       }
     }
   }
+
+  private func opposite(of flow: Flow) -> Flow { flow === up ? down : up }
 
   private func step(_ flow: Flow, _ budget: inout Int) -> Progress {
     if !flow.held.isEmpty { return drain(flow) }
     if flow.sourceEnded {
       if flow === down, !up.sourceEnded { hasServerEndedFirst = true }
-      guard flow.sink.endWriting() else { return .waits }
+      // A socket tells of a reset once, and then reads as ended. EPIPE means that its FIN came first.
+      let isOrderly = !flow.discards && (failure?.code ?? EPIPE) == EPIPE
+      guard !isOrderly || flow.sink.endWriting() else { return .waits }
       flow.isDone = true
       return .moved
     }
@@ -200,8 +234,9 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   }
 
   private func pass(_ flow: Flow, _ bytes: UnsafeRawBufferPointer, _ budget: inout Int) -> Progress {
-    flow.count(read: bytes.count)
     budget -= bytes.count
+    if flow.discards { return .moved }
+    flow.count(read: bytes.count)
     var rest = bytes
     while !rest.isEmpty {
       switch flow.sink.write(rest) {
@@ -265,6 +300,30 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   // MARK: The end
 
+  private func fail(sourceOf flow: Flow, _ code: Int32) {
+    guard !opposite(of: flow).discards else { return }
+    opposite(of: flow).discard()
+    failure = failure ?? Failure(flow: flow, code: code, deliveredAt: worker.loop.now)
+    mustPumpAgain = true
+  }
+
+  /// No event says that the peer's kernel has acknowledged everything, so this asks at growing intervals.
+  private func awaitDelivery() {
+    guard var failure else { return }
+    let flow = failure.flow
+    let undelivered = flow.sink.undeliveredBytes
+    let delivered = Int(clamping: flow.moved) - undelivered
+    if exchange(&failure.delivered, with: delivered) != delivered { failure.deliveredAt = worker.loop.now }
+    self.failure = failure
+    let standstill = worker.loop.now - failure.deliveredAt
+    let isDelivered = flow.isDone && undelivered == 0 || flow.source is any DatagramEnd
+    if isDelivered || flow.discards || flow.sink.isBroken || standstill >= ProxyLimits.deliveryAfterReset {
+      return end(flow === up ? .clientFailed(failure.code) : .serverFailed(failure.code))
+    }
+    worker.loop.cancel(timer)
+    timer = worker.loop.schedule(after: standstill / 4 + .milliseconds(2), self)
+  }
+
   private func end(_ ending: Ending) {
     guard !isOver else { return }
     stop(abortively: ending != .finished)
@@ -274,7 +333,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   /// Closes both ends at once; the observer is not told.
   func stop(abortively: Bool) {
     isOver = true
-    worker.loop.cancel(halfCloseTimer)
+    worker.loop.cancel(timer)
     client.close(abortively: abortively)
     server.close(abortively: abortively)
   }

@@ -11,15 +11,18 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
     var source: Int?
     /// The service that is called, an index into the snapshot's.
     var service: Int?
-    var timeout: ConnectTimeout
+    var timeout: Duration
+    var hasOtherEndpoint: Bool
   }
 
+  let hasOtherEndpoint: Bool
   private let near: SocketEnd
   private let worker: Worker
   private var tunnel: UpstreamTunnel?
   private var relay: TCPRelay?
 
-  init(_ near: SocketEnd, _ worker: Worker) {
+  init(_ near: SocketEnd, hasOtherEndpoint: Bool, _ worker: Worker) {
+    self.hasOtherEndpoint = hasOtherEndpoint
     self.near = near
     self.worker = worker
   }
@@ -39,6 +42,8 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
 
   /// The handshake of the other side ends with it.
   func connectFailed(_ failure: ProxyError.ConnectFailure) { close() }
+
+  func wouldRetry(after failure: UpstreamFailure) -> Bool { relay == nil && hasOtherEndpoint }
 
   func relayMoved() {}
   func relayEnded(_ ending: TCPRelay.Ending) { worker.carriers[ObjectIdentifier(self)] = nil }

@@ -9,7 +9,8 @@ import Traffic
 /// speaks it), as an end of a relay.
 final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   var observer: (any TCPEndObserver)?
-  private weak var connecting: (any TCPConnectObserver)?
+  private weak var owner: (any TCPConnectObserver)?
+  private var isConnecting: Bool = true
   private var head: RequestHead
   private var upstream: (any Upstream)?
   /// The stream's own bytes, during `upstreamBody` only. They follow `arrived`.
@@ -32,11 +33,13 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
 
   init(_ head: RequestHead, to address: SocketAddress, for observer: any TCPConnectObserver) {
     self.head = head
-    connecting = observer
+    owner = observer
     addressText = address.description
   }
 
-  var heldBytes: Int { upstream?.heldBytes ?? 0 }
+  var heldBytes: Int { upstream?.heldBytes ?? arrived.count }
+  var undeliveredBytes: Int { upstream?.pendingOutput ?? 0 }
+  var isBroken: Bool { failure != 0 }
   var localAddressText: String { upstream?.localAddressText ?? "" }
 
   /// Takes the place of a stream, which tells by `upstreamConnected` when it is there unless it `isReady`.
@@ -56,8 +59,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func upstreamInterim(_ head: inout ResponseHead) {}
 
   func upstreamResponded(_ head: inout ResponseHead) {
-    let waiting = connecting
-    connecting = nil
+    isConnecting = false
     // The 200 of an extended CONNECT is read as 101.
     guard head.status / 100 == 2 || head.status == 101 else {
       // Nothing was handed to the application, so another endpoint may be tried.
@@ -66,10 +68,10 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
       failure = ECONNREFUSED
       wasDenied = head.status == 401 || head.status == 403
       cause = CauseField.read(head.headers) ?? (wasDenied ? .refusedByMesh : .connect)
-      return waiting?.connectFailed(.refused) ?? ()
+      return owner?.connectFailed(.refused) ?? ()
     }
     cause = nil
-    waiting?.connected(self)
+    owner?.connected(self)
   }
 
   func upstreamBody(_ bytes: UnsafeBufferPointer<UInt8>) {
@@ -100,16 +102,19 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
     self.failure = ECONNRESET
     cause = failure.callCause(isToNode: true)
     wasCutOff = failure.reason == .notProcessed || failure.reason == .closed || failure.reason == .reset
-    if let waiting = connecting {
-      connecting = nil
-      if case .connect(let reason) = failure.reason { return waiting.connectFailed(reason) }
-      return waiting.connectFailed(.refused)
+    if exchange(&isConnecting, with: false), let owner {
+      if case .connect(let reason) = failure.reason { return owner.connectFailed(reason) }
+      return owner.connectFailed(.refused)
     }
     observer?.endReady(self)
   }
 
   func upstreamCanTakeMore() { observer?.endReady(self) }
   func flushClient() {}
+
+  var hasOtherEndpoint: Bool { owner?.hasOtherEndpoint == true }
+
+  func wouldRetry(after failure: UpstreamFailure) -> Bool { owner?.wouldRetry(after: failure) == true }
 
   // MARK: An end of a relay
 
@@ -173,7 +178,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
 
   func close(abortively: Bool) {
     observer = nil
-    connecting = nil
+    owner = nil
     let left = upstream
     upstream = nil
     left?.cancel()

@@ -13,6 +13,8 @@ extension DatagramEnd {
     return true
   }
 
+  var undeliveredBytes: Int { 0 }
+  var isBroken: Bool { false }
   var hasMore: Bool { false }
   var plainDescriptor: Int32? { nil }
   func peekHello() -> ClientHello.Outcome? { .notTLS }

@@ -39,11 +39,13 @@ struct ClientAddresses: Sendable {
     guard isFromOutside || caller.ownAddress != nil, !target.isNew, let server = transparent[target.localWorkload],
       let client = isFromOutside ? caller.address.ip?.unmapped : caller.ownAddress, !client.isLoopback
     else { return nil }
+    let standIn = TransparentProxy.standIn(isV6: server.address.isV6)
     guard let container = server.network?.container else {
-      return client.isV6 == server.address.isV6 && (isFromOutside || client != server.address) ? client : nil
+      guard client.isV6 == server.address.isV6 else { return isFromOutside || caller.port.isInContainer ? standIn : nil }
+      return isFromOutside || client != server.address ? client : nil
     }
     guard !isFromOutside, let own = caller.port.network.flatMap(PrivateNetworks.at)?.container else { return client }
-    return own == container ? nil : own.address(seenBy: container, preferring: client)
+    return own == container ? nil : own.address(seenBy: container, preferring: client) ?? standIn
   }
 
   func source(for application: SocketAddress) -> IPAddress? { fixed.isEmpty ? nil : fixed[application] }

@@ -57,9 +57,10 @@ struct EndpointAddress {
     } else if !endpoint.isLocal, let mesh = endpoint.mesh, case .origination(let serverName, let tls) = key.security {
       host = mesh.address
       port = mesh.port
-      let timeout = ConnectTimeout(
-        written: cluster.connectionPool.connectTimeout, isMesh: true, to: endpoint, among: cluster.endpoints)
-      let way = TLSCarrier.Way(endpoint: endpoint, source: source, service: cluster.service, timeout: timeout)
+      let way = TLSCarrier.Way(
+        endpoint: endpoint, source: source, service: cluster.service,
+        timeout: endpoint.connectTimeout(cluster.connectionPool.connectTimeout),
+        hasOtherEndpoint: cluster.endpoints.contains { $0.health == .healthy && $0.mesh?.address != mesh.address })
       security = .carried(way, serverName: serverName, tls: tls)
     } else if let gateway = endpoint.place.gateway, cluster.tls.isIstioMutual {
       host = endpoint.address

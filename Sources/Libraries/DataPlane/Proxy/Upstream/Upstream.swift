@@ -35,8 +35,15 @@ protocol Upstream: AnyObject {
   var tls: TLSSession? { get }
 }
 
+/// What a silent connection asks before it gives up a call.
+protocol MovableCall: AnyObject {
+  /// The call's service has another healthy endpoint that its client could use.
+  var hasOtherEndpoint: Bool { get }
+  func wouldRetry(after failure: UpstreamFailure) -> Bool
+}
+
 /// The events of an upstream, for the exchange. All calls come on the worker's thread.
-protocol UpstreamObserver: AnyObject {
+protocol UpstreamObserver: MovableCall {
   /// A connection is there; `begin` can be called on this upstream.
   func upstreamConnected(_ upstream: any Upstream)
   /// An interim (1xx) response; the observer may change it as it passes.

@@ -46,7 +46,7 @@ extension UpstreamConnector {
     if let service = forwarding.cluster?.service, let line = state.serviceLines[service] { head.headers.set(line) }
     let tunnel = UpstreamTunnel(head, to: address, for: forwarding)
     let written = forwarding.cluster?.connectionPool.connectTimeout ?? state.snapshot.settings.connectTimeout
-    let limit = ConnectTimeout(written: written, isMesh: true, to: endpoint, among: forwarding.cluster?.endpoints ?? [])
+    let limit = endpoint.connectTimeout(written)
     let origin = CallOrigin(of: forwarding.caller, isPassedThrough: false)
     var key = target.key
     if let source = origin.source { key.keep(for: source) }
@@ -56,7 +56,7 @@ extension UpstreamConnector {
 
   private func begin(
     _ tunnel: UpstreamTunnel, _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity,
-    within limit: ConnectTimeout, from origin: CallOrigin = .node, _ state: ServingState
+    within limit: Duration, from origin: CallOrigin = .node, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) {
     if let place = http2Upstream(key, for: tunnel) { return tunnel.begin(on: place) }
     let made = try openHTTP2Upstream(key, to: address, security, nil, nil, nil, state, within: limit, from: origin, for: tunnel)
@@ -74,7 +74,7 @@ extension UpstreamConnector {
     let caller = state.snapshot.workloads[state.snapshot.localWorkloads[source].workload].key
     var head = try way.endpoint.connectRequest(from: Array(caller.utf8), forwardedFor: "unknown")
     if let service = way.service, let line = state.serviceLines[service] { head.headers.set(line) }
-    let carrier = TLSCarrier(far, worker)
+    let carrier = TLSCarrier(far, hasOtherEndpoint: way.hasOtherEndpoint, worker)
     let tunnel = UpstreamTunnel(head, to: address, for: carrier)
     let key = UpstreamKey(source: state.sourceNumbers[source], endpoint: way.endpoint.key, security: .mesh)
     try carrier.open(by: tunnel)

@@ -79,11 +79,11 @@ struct UpstreamConnector {
   /// all the connections it may have.
   func openHTTP2Upstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
-    _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: ConnectTimeout,
+    _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, within timeout: Duration,
     preface: [UInt8] = [], from origin: CallOrigin = .node,
     for observer: any UpstreamObserver
   ) throws(ProxyError.ConnectFailure) -> HTTP2Upstream? {
-    func open(within timeout: ConnectTimeout) throws(ProxyError.ConnectFailure) -> HTTP2UpstreamConnection? {
+    func open(within timeout: Duration) throws(ProxyError.ConnectFailure) -> HTTP2UpstreamConnection? {
       guard mayConnect(key, policy, load, limits) else { return nil }
       var terms = UpstreamTerms(policy, load, limits)
       // Between nodes a connection is only ended by its peer's leaving, or by lying idle for as long as its cluster says.
@@ -96,7 +96,7 @@ struct UpstreamConnector {
           to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive, from: origin)
         shorten(&terms, ofConnectionTo: address, security)
         let connection = HTTP2UpstreamConnection(
-          stream, to: address, by: security.siteRoute, key: key, terms: terms, worker: worker)
+          stream, to: address, by: security.meshRoute, key: key, terms: terms, worker: worker)
         connection.preface = preface
         try connection.open(within: timeout)
         worker.http2Upstreams.add(connection)
@@ -117,7 +117,7 @@ struct UpstreamConnector {
     }
     // The new connection is for later calls: a handshake on a full line would delay this one more than the bulk stream does.
     busy.nextRelief = now + ProxyLimits.connectBesideBulk
-    _ = try? open(within: ConnectTimeout(ProxyLimits.connectBesideBulk))
+    _ = try? open(within: ProxyLimits.connectBesideBulk)
     return busy.reserve(for: observer)
   }
 }

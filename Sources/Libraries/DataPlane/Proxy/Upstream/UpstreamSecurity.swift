@@ -22,7 +22,7 @@ enum UpstreamSecurity: Equatable {
   /// ISTIO_MUTUAL to a server that is no registered workload. `number` stands for the source in the keys of pools.
   case identified(UpstreamTLS, source: Int?, number: Int32)
 
-  var siteRoute: SiteRoute? { if case .mesh(let route, _) = self { route.site } else { nil } }
+  var meshRoute: Endpoint.MeshRoute? { if case .mesh(let route, _) = self { route } else { nil } }
 
   var isPlain: Bool { if case .plain = self { true } else { false } }
 
@@ -85,7 +85,7 @@ extension UpstreamConnector {
   private func connect(
     to address: SocketAddress, from origin: CallOrigin, _ security: UpstreamSecurity, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) -> Socket {
-    if let route = security.siteRoute {
+    if let route = security.meshRoute?.site {
       // The connection outlives the request, whose state may be an earlier one.
       guard let foreign = worker.state.foreign else { throw .unreachable }
       return try foreign.connect(to: route)

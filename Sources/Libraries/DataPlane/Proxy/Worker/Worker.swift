@@ -61,7 +61,7 @@ final class Worker: TurnHandler {
   var random: SeededGenerator
   var tokens = TokenVerifier()
   var sharedLogins: SharedLoginState?
-  var unreachedNodes: UnreachedNodes?
+  var peerTable: PeerTable?
   var portOwners: RemotePortOwners?
   private(set) var logins: WorkerLogins?
   var loginCaches: WorkerLogins {
@@ -151,6 +151,7 @@ final class Worker: TurnHandler {
     if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
     if case let moved = new.endings.movedAddresses(since: old.endings), !moved.isEmpty { endConnections(toMoved: moved) }
     if old.foreign != nil { ForeignAdmission.recheck(on: self, after: old) }
+    if new.unreachedPeers != old.unreachedPeers { for connection in http2Upstreams.all { connection.followPeer() } }
   }
 
   /// A call that has waited for a check or for its client's first bytes may have an earlier state, whose clusters have other numbers.
@@ -158,6 +159,10 @@ final class Worker: TurnHandler {
   @inline(__always) func clusterState(_ cluster: ClusterIndex, of own: ServingState) -> ClusterState? {
     guard let index = own === state ? cluster : clusterManager.index(of: cluster, in: own.snapshot) else { return nil }
     return clusterManager[index]
+  }
+
+  func hasEndpoint(besides endpoint: Endpoint?, in cluster: ClusterIndex?, of own: ServingState) -> Bool {
+    cluster.flatMap { clusterState($0, of: own) }?.balancer.hasHealthyEndpoint(besides: endpoint?.key, at: loop.now) == true
   }
 
   /// Listens at `address`; returns it with the port the kernel chose.

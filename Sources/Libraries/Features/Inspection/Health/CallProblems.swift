@@ -29,6 +29,10 @@ struct CallProblems {
 
   func consequences(of index: Int) -> Set<Int> { Set(byCause[index] ?? []) }
 
+  func hasEnded(_ index: Int) -> Bool {
+    diagnosis.findings[index].cause.map(hasEnded) ?? facts.links.haveEnded(diagnosis.findings[index], at: facts.now)
+  }
+
   /// The lines of the graph on which a finding has bad calls.
   func lines(of finding: CallFinding) -> [Int] {
     let callers = Set(finding.badRows.map(\.source.caller))
@@ -76,15 +80,14 @@ struct CallProblems {
     }
     let counts = worst.reduce(into: Tally()) { $0.add($1.tally) }.failedText
     let isSlow = findings.allSatisfy(\.symptom.isSlowness)
-    let seen = "\(counts) calls to \(services) \(isSlow ? "are slow" : "fail")"
+    let unit = worst.contains { $0.noticed < $0.tally.failures } ? "attempts to call" : "calls to"
+    let seen = "\(counts) \(unit) \(services) \(isSlow ? "are slow" : "fail")"
     let isOfNetwork = findings[0].isOfNetwork
     let text: String
     if !isOfNetwork {
       let place = to.isEmpty ? "from \(from)" : from.isEmpty ? "to \(to)" : "from \(from) to \(to)"
       text = "Calls \(place) are worse than others: \(seen) there"
-    } else if findings.contains(where: { $0.result.reason == .nodeUnreachable }) {
-      text = "\(from) cannot reach \(to): \(seen)"
-    } else if findings.contains(where: { $0.result.reason == .nodeLost }) {
+    } else if findings.contains(where: \.result.reason.isOfNetwork) {
       text = "The network from \(from) to \(to) loses connections: \(seen)"
     } else {
       text = "The network from \(from) to \(to) delays or loses calls: \(seen), although what reaches \(to) is answered in time"

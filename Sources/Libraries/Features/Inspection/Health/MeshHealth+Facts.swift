@@ -94,6 +94,9 @@ extension MeshHealth {
     public var hostProblems: [HostProblem] = []
     /// Too few voters live to decide anything.
     public var isQuorumLost = false
+    /// Set while the node that judges hears no other.
+    public var isolation: (cause: String, remedy: String)?
+    public var links = LinkStates()
     public var hasRefusedVoters: Bool = false
     /// Voters that are not among `nodes`, because they were stopped or have not been seen.
     public var absentVoters: [String] = []

@@ -78,9 +78,10 @@ public struct MeshHealth: Sendable {
       ) {
         $0.nodes = [node.name]
         $0.dependents = Set(node.orphans)
-        $0.remedy = "start it, or if it is gone for good: mesh-node forget \(node.name)"
+        $0.remedy = "start it, or if it is gone for good: mesh-node node forget \(node.name)"
       }
     }
+    judgeLinks()
     for host in facts.hostProblems {
       let link = host.nodes.first.map { Self.link("nodes", "node", $0) } ?? "nodes"
       let since = host.age.map { facts.now - min(facts.now, $0) }
@@ -101,6 +102,18 @@ public struct MeshHealth: Sendable {
     }
   }
 
+  private mutating func judgeLinks() {
+    for (node, callers) in facts.links.unreached.sorted(by: { $0.key < $1.key }) where facts.aliveSince[node] != nil {
+      let from = Self.list(callers.sorted())
+      say(.networkFailing, .atRisk, "\(from) cannot reach \(node)", Self.link("nodes", "node", node)) {
+        $0.nodes = [node]
+        $0.networkLink = callers.min().map { NodeLink(from: $0, to: node) }
+        $0.failure = .nodeUnreachable
+        $0.remedy = "mesh-node check on \(from) tests the ports; also look at routes and firewalls"
+      }
+    }
+  }
+
   private mutating func judgeQuorum(without dead: [Facts.Node]) {
     let voters = facts.nodes.filter(\.isVoter).count + facts.absentVoters.count
     let names = (dead.map(\.name) + facts.absentVoters).sorted()
@@ -113,7 +126,11 @@ public struct MeshHealth: Sendable {
         ? "Too few voters answer, so nothing can be changed"
         : "\(Self.list(names)) \(state): \(names.count) of \(voters) voters, so nothing can be changed",
       "nodes"
-    ) {
+    ) { [isolation = facts.isolation] in
+      if let isolation {
+        $0.text = "\(isolation.cause). Seen from here, \($0.text)"
+        $0.remedy = "\(isolation.remedy); otherwise \($0.remedy ?? "")"
+      }
       $0.nodes = names
       $0.dependents = Set(dead.flatMap(\.orphans))
     }
@@ -202,7 +219,7 @@ public struct MeshHealth: Sendable {
       let selector = facts.emptySelectors[party.id].map { ": its selector \($0) matches no workload" }
       let advice =
         selector == nil ? "start a workload, or repair its health check" : "correct the selector, or start such a workload"
-      let remedy = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node undrain \($0)" }
+      let remedy = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node node undrain \($0)" }
       say(
         .noEndpoint, isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
         "\(party.name) has no healthy endpoint\(since)\(selector ?? "")", Self.link("service", "name", party.id), service: index
@@ -260,8 +277,8 @@ public struct MeshHealth: Sendable {
   // MARK: Calls
 
   private mutating func judgeCalls() {
-    problems += calls.diagnosis.shared.map(calls.problem)
-    for (index, finding) in calls.diagnosis.findings.enumerated() {
+    problems += calls.diagnosis.shared.filter { !$0.findings.allSatisfy(calls.hasEnded) }.map(calls.problem)
+    for (index, finding) in calls.diagnosis.findings.enumerated() where !calls.hasEnded(index) {
       guard let service = graph.index(of: finding.service.id) else { continue }
       // The called node has the problem, since it knows the policy.
       guard finding.symptom != .refusal else {

@@ -62,6 +62,8 @@ public struct MeshProblem: Sendable, Hashable {
     case .missingDestination: return other.failure == .missingDestination
     case .networkFailing:
       let isAtAnEnd = isAtSameNode || networkLink.map { other.nodes.contains($0.from) } == true
+      // Only a node's own word that it does not reach another has no findings.
+      if explainedFindings.isEmpty, isOutOfReach, !Set(nodes).isDisjoint(with: other.nodes + other.hosts) { return true }
       return isAtAnEnd && (other.isSilence || [.gossipFailure, .nodeLagging].contains(other.code))
     case .nodeDown where isSilence: return false
     case .notAMember: return [.noQuorum, .nodeDown, .gossipFailure, .certificateInvalid].contains(other.code) || isOutOfReach

@@ -28,7 +28,8 @@ extension PolicySuggestion {
       lines += ["  - from:", "    - source:", "        \(source)"]
       if !rule.operations.isEmpty { lines.append("    to:") }
       for operation in rule.operations {
-        lines += ["    - operation:", "        ports: [\"\(operation.port)\"]"]
+        let (key, ports) = operation.port == 0 ? ("notPorts", policy.declaredPorts ?? []) : ("ports", [operation.port])
+        lines += ["    - operation:", "        \(key): \(list(ports.map { "\($0)" }))"]
         if !operation.methods.isEmpty { lines.append("        methods: \(list(operation.methods))") }
         if !operation.paths.isEmpty { lines.append("        paths: \(list(operation.paths))") }
       }

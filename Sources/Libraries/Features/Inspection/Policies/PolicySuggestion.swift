@@ -9,6 +9,8 @@ public struct PolicySuggestion: Hashable, Sendable {
     public var name: String
     public var selector: [String: String]
     public var rules: [Rule]
+    /// Set where a rule is for all other ports.
+    public var declaredPorts: [UInt16]?
   }
 
   public struct Rule: Hashable, Sendable, Codable {
@@ -22,6 +24,7 @@ public struct PolicySuggestion: Hashable, Sendable {
   }
 
   public struct Operation: Hashable, Sendable, Codable {
+    /// 0 stands for the undeclared ones, which may be others next time.
     public var port: UInt16
     /// Empty: any.
     public var methods: [String] = []
@@ -36,10 +39,11 @@ public struct PolicySuggestion: Hashable, Sendable {
 
   /// - Parameters:
   ///   - calls: the calls of the whole mesh. Calls that a policy has refused are left out.
+  ///   - declaredPorts: by `namespace/workload`.
   ///   - selector: the label by which a workload is found.
   ///   - isAmongMembers: whether the caller and the called workload are members of one service.
   public init(
-    _ calls: [RecordedCall], selector: (RecordedCall) -> [String: String]?,
+    _ calls: [RecordedCall], declaredPorts: [String: [UInt16]] = [:], selector: (RecordedCall) -> [String: String]?,
     isAmongMembers: (RecordedCall) -> Bool = { _ in false }
   ) {
     var groups: [Target: [RecordedCall]] = [:]
@@ -53,9 +57,14 @@ public struct PolicySuggestion: Hashable, Sendable {
       }
     }
     policies = groups.sorted { $0.key < $1.key }.map { target, calls in
-      Policy(
+      var calls = calls
+      let declared = Set(calls.flatMap { declaredPorts["\($0.namespace)/\($0.workload)"] ?? [] })
+      let others = calls.indices.filter { !declared.isEmpty && !calls[$0].isRequest && !declared.contains(calls[$0].port) }
+      for index in others { calls[index].port = 0 }
+      return Policy(
         namespace: target.namespace, name: "\(Self.objectName(target.value))-callers", selector: [target.label: target.value],
-        rules: Self.rules(calls.filter { !isAmongMembers($0) }) + Self.rules(ofMembers: calls.filter(isAmongMembers)))
+        rules: Self.rules(calls.filter { !isAmongMembers($0) }) + Self.rules(ofMembers: calls.filter(isAmongMembers)),
+        declaredPorts: others.isEmpty ? nil : declared.sorted())
     }
   }
 

@@ -75,7 +75,7 @@ struct RefusalFinding {
     let callers = refusals.map(\.call.caller)
     guard service.isInMesh, callers.allSatisfy(\.isInMesh), callers.count <= 4 else { return "" }
     let namespace = service.namespace == "default" ? "" : " -n \(service.namespace)"
-    return "; to admit them: mesh-node allow \(callers.map(name).joined(separator: " ")) \(service.name)\(namespace)"
+    return "; to admit them: mesh-node policy allow \(callers.map(name).joined(separator: " ")) \(service.name)\(namespace)"
   }
 
   private func name(_ caller: RefusedCall.Party) -> String { caller.namespace == service.namespace ? caller.name : caller.id }

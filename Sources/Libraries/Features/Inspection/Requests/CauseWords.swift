@@ -194,6 +194,6 @@ struct CauseWords {
       case .notTLS: "Its clients speak no TLS that it accepts."
       default: "It refuses the certificates of its clients."
       }
-    return (.tlsMismatch, sentence, "Compare the Gateway's hosts and `tls` with mesh-node certificates.")
+    return (.tlsMismatch, sentence, "Compare the Gateway's hosts and `tls` with mesh-node cert list.")
   }
 }

@@ -242,7 +242,7 @@ private struct HopWords {
     if request.details == UnexportedService.details {
       return (
         .noRoute, "No site exports \(UnexportedService.name(of: request.host)).",
-        "Apply a ServiceExport in the site that runs the service. mesh-node sites lists what this site imports."
+        "Apply a ServiceExport in the site that runs the service. mesh-node site list lists what this site imports."
       )
     }
     if request.has("NR") {
@@ -269,13 +269,13 @@ private struct HopWords {
     if request.has("UF"), request.tlsFault == nil {
       return (
         .deadEndpoint, "\(workload) could not be reached through the borders to site \(site).",
-        "mesh-node sites shows whether that site is silent. If it is not, mesh-node services there shows the workload's state."
+        "mesh-node site list shows whether that site is silent. If it is not, mesh-node services there shows the workload's state."
       )
     }
     if request.has("UC", "UR") {
       return (
         .cutOff, "The call to \(workload) in site \(site) was cut off before its answer was whole.",
-        "mesh-node sites shows whether a border or the line has failed. \(there) shows what the application did."
+        "mesh-node site list shows whether a border or the line has failed. \(there) shows what the application did."
       )
     }
     guard request.isAnsweredBehind else { return nil }

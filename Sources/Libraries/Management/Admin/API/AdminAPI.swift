@@ -18,6 +18,7 @@ public enum AdminAPI {
     "POST", "/v1/certificates/files", .administer)
   public static let traffic = Route<NoBody, TrafficInfo>("GET", "/v1/traffic", .read)
   public static let reachability = Route<NoBody, ReachabilityInfo>("GET", "/v1/reachability", .read)
+  public static let portSurvey = Route<NoBody, [PortSurvey]>("GET", "/v1/reachability/ports", .read)
   public static let diagnosis = Route<NoBody, DiagnosisAnswer>("GET", "/v1/diagnosis", .read)
 
   // MARK: Configuration

@@ -36,7 +36,7 @@ struct BackupReader {
         code: failure.code,
         message: "no backup was taken, since node \(node.name) may lack the last changes: \(failure.message)\n"
           + "take it on another node, or save revision \(node.cluster.view.control.revision.number) of this one: "
-          + "mesh-node backup --local FILE")
+          + "mesh-node cluster backup --local FILE")
     }
   }
 

@@ -4,17 +4,25 @@ import Synchronization
 
 /// The sessions and the address of one node's dashboard.
 public final class Dashboard: Sendable {
+  public static let port: UInt16 = DashboardLimits.port
+
   private let sessions = Mutex(DashboardSessions())
   private let place = Mutex<SocketAddress?>(nil)
   private let storedAt = Mutex<ContinuousClock.Instant?>(nil)
   private let sessionFile: String
   private let clock: WallClock
+  let isShared: Bool
   let review = ConfigurationReview()
 
-  /// - Parameter directory: the node's data directory.
-  init(directory: String, clock: WallClock) {
-    sessionFile = "\(directory)/dashboard-sessions"
+  /// - Parameter sharedDirectory: where the nodes of the demo keep the sessions, in place of their data directories.
+  init(directory: String, sharedDirectory: String? = nil, clock: WallClock) {
+    sessionFile = "\(sharedDirectory ?? directory)/dashboard-sessions"
+    isShared = sharedDirectory != nil
     self.clock = clock
+    load()
+  }
+
+  private func load() {
     let stored = StoredSession.all(in: sessionFile)
     sessions.withLock { $0.restore(stored, at: .now, clock.milliseconds()) }
   }
@@ -27,7 +35,7 @@ public final class Dashboard: Sendable {
   public func listen(nodeAddress: String) throws -> Listener {
     let host = IPAddress(nodeAddress).flatMap { $0.isLoopback ? $0 : nil } ?? .loopback
     let listener: Listener
-    do { listener = try Listener(on: .ip(host, port: DashboardLimits.port)) } catch {
+    do { listener = try Listener(on: .ip(host, port: Self.port), reusePort: isShared) } catch {
       listener = try Listener(on: .ip(host, port: 0))
     }
     let address = listener.address
@@ -42,12 +50,14 @@ public final class Dashboard: Sendable {
 
   func open(_ code: String) -> (cookie: String, key: String)? {
     var random = SystemRandomNumberGenerator()
+    if isShared { load() }
     guard let session = sessions.withLock({ $0.open(code, at: .now, using: &random) }) else { return nil }
     store(unlessWithin: .zero)
     return session
   }
 
   func viewer(cookie: String, key: String) -> DashboardViewer? {
+    if isShared { load() }
     guard let viewer = sessions.withLock({ $0.viewer(cookie: cookie, key: key, at: .now) }) else { return nil }
     store(unlessWithin: DashboardLimits.storeInterval)
     return viewer

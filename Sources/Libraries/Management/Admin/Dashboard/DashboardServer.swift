@@ -111,7 +111,9 @@ public struct DashboardServer: Sendable {
   // MARK: Sessions
 
   /// Browsers keep one set of cookies for all servers of an address, so that each node needs its own.
-  private var cookieName: String { "mesh-\(node.settings.cluster)-\(node.name)" }
+  private var cookieName: String {
+    "mesh-\(node.settings.cluster)-\(node.state.dashboard.isShared ? "demo" : node.name.string)"
+  }
 
   private func data(_ request: HTTPRequest) async -> HTTPResponse {
     do {

@@ -134,6 +134,8 @@ actor OverviewCache {
     facts.undiscoveredHosts = undiscoveredHosts
     facts.openGuards = guards.open.map { ($0.object, $0.reason) }
     facts.refusals = traffic.refusals
+    facts.isolation = view.isolation
+    facts.links = traffic.links
     facts.ejected = traffic.ejected
     facts.breakdown = traffic.breakdown
     ServiceCircumstances(view: view, endpoints: endpoints).add(to: &facts, flapping: traffic.flapping)

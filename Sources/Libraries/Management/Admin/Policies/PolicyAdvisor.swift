@@ -33,7 +33,11 @@ struct PolicyAdvisor {
     let labels = Dictionary(snapshot.workloads.ofThisSite.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first
     }
     let members = Self.members(in: snapshot)
-    let suggestion = PolicySuggestion(calls.map(detail.reduced)) { call in
+    let rows = node.cluster.view.registry.workloads(live: []).map(\.row).filter { row in
+      row.labels.contains { $0.key == OtherPorts.label }
+    }
+    let declared = Dictionary(rows.map { ("\($0.namespace)/\($0.name)", $0.ports.map(\.port)) }, uniquingKeysWith: +)
+    let suggestion = PolicySuggestion(calls.map(detail.reduced), declaredPorts: declared) { call in
       guard let known = labels["\(call.namespace)/\(call.workload)"] else { return call.app.isEmpty ? nil : ["app": call.app] }
       return Self.selectingLabels.first { known[$0] != nil }.map { [$0: known[$0] ?? ""] }
     } isAmongMembers: { call in

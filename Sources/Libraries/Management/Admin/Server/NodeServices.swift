@@ -86,9 +86,9 @@ public struct AdminState: Sendable {
 
   package init(
     _ traffic: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher, clock: WallClock,
-    features: ServedFeatures, directory: String
+    features: ServedFeatures, directory: String, demoDirectory: String?
   ) {
-    dashboard = Dashboard(directory: directory, clock: clock)
+    dashboard = Dashboard(directory: directory, sharedDirectory: demoDirectory, clock: clock)
     overview = OverviewCache(traffic, cluster: cluster, proxy: proxy, snapshots: snapshots, features: features, clock: clock)
   }
 }

@@ -30,7 +30,7 @@ struct ClusterStatus {
       MemberInfo(
         name: member.name.string, address: member.address.host, secondAddress: member.hosts.second, state: "\(member.state)",
         incarnation: member.incarnation,
-        locality: member.locality, since: (now - member.since).inSeconds, consensus: duty(of: member.name, view),
+        locality: member.locality, since: age(of: member, view, at: now), consensus: duty(of: member.name, view),
         roles: view.control.roles.roles(heldBy: member.name).map { "\($0)" },
         workloads: workloads[member.name]?.count { !$0.row.isGateway } ?? 0, revision: served[member.name],
         gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.name,
@@ -52,6 +52,15 @@ struct ClusterStatus {
       )
     }
     return page.select(from: (seen + unseen).sorted { $0.name < $1.name })
+  }
+
+  /// The seconds in its state. One that this node found alive at its own start has been so since its incarnation, a start time.
+  private func age(of member: Member, _ view: ClusterView, at now: Instant) -> Double {
+    let seen = (now - member.since).inSeconds
+    guard member.state == .alive, let own = view.member(node.name), member.since - own.since < ClusterLimits.unheardTime else {
+      return seen
+    }
+    return max(seen, (Double(node.clock.milliseconds()) - Double(member.incarnation)) / 1000)
   }
 
   private func version(of node: NodeName, _ view: ClusterView) -> String? {

@@ -41,15 +41,21 @@ package struct ConsensusProblems {
 
   private var outage: Found? {
     guard let (cause, remedy) = view.outage else { return nil }
+    let age = view.health.outage.map { UInt64($0.duration.inMilliseconds) }
+    guard view.health.outage?.leaderElsewhere == nil else {
+      return Found(Problem(.nodeLagging, cause, scope: .local, remedy: remedy), at: [view.raft.local.string], age: age)
+    }
     return Found(
       Problem(.noQuorum, "No quorum: \(cause)", scope: .local, remedy: remedy),
-      at: view.raft.configuration.voters.map(\.string),
-      age: view.health.outage.map { UInt64($0.duration.inMilliseconds) })
+      at: view.raft.configuration.voters.map(\.string), age: age)
   }
 
   private func problem(_ member: MemberHealth) -> Found? {
     guard let trouble = member.trouble, view.refusal(of: member.name) == nil, view.isTrusted(member.name) else { return nil }
-    let revisions = member.report.map { "revision \($0.revisionServed), the cluster has \(view.health.roll.revision)" }
+    let published = trouble == .cutOff ? view.registry.progress(of: member.name, reported: nil)?.revisionServed ?? 0 : 0
+    let revisions = member.report.map {
+      "revision \(max($0.revisionServed, published)), the cluster has \(view.health.roll.revision)"
+    }
     let (text, remedy): (String, String) =
       switch trouble {
       case .cutOff:

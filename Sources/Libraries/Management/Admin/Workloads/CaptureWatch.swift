@@ -6,6 +6,7 @@ import MeshActors
 import Networking
 import Primitives
 import Problems
+import SnapshotModel
 
 /// Tries the node's ways through the host's firewall with real connections, and looks for ports that capture leaves open.
 package actor CaptureWatch: NodeComponent {
@@ -15,9 +16,11 @@ package actor CaptureWatch: NodeComponent {
 
   private let rules: HostCapture
   private let workloads: LocalWorkloads
+  private let snapshots: SnapshotPublisher
   private var blocked: [IPAddress] = []
 
-  package init(rules: HostCapture, workloads: LocalWorkloads) {
+  package init(rules: HostCapture, workloads: LocalWorkloads, snapshots: SnapshotPublisher) {
+    self.snapshots = snapshots
     self.rules = rules
     self.workloads = workloads
   }
@@ -54,6 +57,33 @@ package actor CaptureWatch: NodeComponent {
     let redirect = Problem(
       .captureBlocked, RedirectProbe.finding(about: blocked, in: "this host"), remedy: RedirectProbe.remedy(for: blocked))
     return (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured)
+      + (await snapshots.serving.map { Self.openNamespaces(of: captured, in: $0) } ?? [])
+  }
+
+  /// Names the workloads that every other one may call, where that is unexpected: beside a default deny, and at unpublished ports.
+  private static func openNamespaces(of captured: [WorkloadRegistration], in served: ServedSnapshot) -> [Problem] {
+    let servers = Dictionary(captured.filter { !$0.ports.isEmpty }.map { ("\($0.key)", $0) }) { first, _ in first }
+    let open = served.snapshot.localWorkloads.compactMap { local -> WorkloadFacts? in
+      let facts = served.snapshot.workloads[local.workload]
+      guard local.access.requests.allow == nil, local.accessByService.values.allSatisfy(\.requests.allowAtServices.isEmpty),
+        let server = servers["\(facts.namespace)/\(facts.name)"]
+      else { return nil }
+      let published = Set(PublishedPorts.all(in: facts.labels).map(\.container))
+      let offersUnpublished = server.network?.container != nil && !published.isSuperset(of: server.ports.map(\.port))
+      return served.hasDefaultDeny || offersUnpublished && PrivatePortLabel.all(in: facts.labels).isEmpty ? facts : nil
+    }
+    return Dictionary(grouping: open, by: \.namespace).sorted { $0.key < $1.key }.map { namespace, workloads in
+      Problem(
+        .openPort,
+        "namespace \(namespace) has no default deny, so all workloads of the mesh can call \(list(workloads.map(\.name))), "
+          + "past firewalls and container networks",
+        severity: .info, remedy: "apply an AuthorizationPolicy with an empty spec there, or in the root namespace")
+    }
+  }
+
+  private static func list(_ names: [String]) -> String {
+    names.sorted().prefix(namesMax).joined(separator: ", ")
+      + (names.count > namesMax ? " and \(names.count - namesMax) more" : "")
   }
 
   private static func hiddenClients(of captured: [WorkloadRegistration]) -> [Problem] {
@@ -63,13 +93,11 @@ package actor CaptureWatch: NodeComponent {
     return ways.compactMap { place, way in
       let hidden = way.hiddenClients(at: EventLoop.monotonicNow())
       guard !hidden.isEmpty else { return nil }
-      let names = hidden.map { $0 == client ? "other hosts" : "\($0)" }.sorted()
-      let listed =
-        names.prefix(namesMax).joined(separator: ", ") + (names.count > namesMax ? " and \(names.count - namesMax) more" : "")
+      let listed = list(hidden.map { $0 == client ? "other hosts" : "\($0)" })
       return Problem(
         .clientAddress,
-        "a firewall of \(place) drops connections that the node makes from a caller's address, so applications see their own address "
-          + "instead of that of \(listed)")
+        "a firewall of \(place) drops connections that the node makes from a caller's address, so applications see "
+          + "\(TransparentProxy.standIn(isV6: false)) instead of the address of \(listed)")
     }
   }
 

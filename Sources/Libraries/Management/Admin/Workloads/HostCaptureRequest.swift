@@ -15,6 +15,8 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
   public var failClosed: Bool?
   /// Every port at which the control group listens is captured, not only the declared ones.
   public var allPorts: Bool?
+  /// Its socket units are in the control group, too.
+  public var ownsSockets: Bool?
 
   public init(_ selector: ProcessSelector) {
     switch selector {
@@ -45,9 +47,11 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
         throw CaptureError("port \(port) is the node's own: name the application's with --port")
       }
       try Self.authorize(ports, for: requester.user)
-      return HostCaptureSettings(
+      var settings = HostCaptureSettings(
         selector: selector, inboundPorts: ports, exclusions: exclusions, failsClosed: failClosed ?? false,
         guardsOtherPorts: allPorts == true && LocalUsers.ownsNode(requester.user))
+      if ownsSockets == true, settings.guardedGroup != nil, !address.isUnspecified { settings.address = address }
+      return settings
     } catch { throw AdminFailure.invalid("\(error)") }
   }
 

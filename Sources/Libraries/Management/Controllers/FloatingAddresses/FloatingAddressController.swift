@@ -70,6 +70,6 @@ package actor FloatingAddressController: NodeComponent {
     }
     guard excess > 0 else { return shared }
     let text = "this host has more than \(Self.addressesMax) floating addresses, so calls to \(excess) of them pass the mesh by"
-    return shared + [Problem(.floatingAddress, text, remedy: "narrow the ranges; see mesh-node floating-address list")]
+    return shared + [Problem(.floatingAddress, text, remedy: "narrow the ranges; see mesh-node workload floating-address list")]
   }
 }

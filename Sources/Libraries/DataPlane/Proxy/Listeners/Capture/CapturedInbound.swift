@@ -9,7 +9,7 @@ struct CapturedInbound {
   func serve(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
     guard let original = socket.localAddress else { return }
     let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
-    if !port.isInContainer, worker.state.capturedTarget(of: caller) == nil {
+    if !port.isInContainer, !isDeclared(original) {
       caller.portOwner = worker.state.otherPorts.owner(at: original).workload
     }
     guard let target = worker.state.capturedTarget(of: caller) else { return socket.resetOnClose() }
@@ -20,6 +20,12 @@ struct CapturedInbound {
     let request = TCPRequest(host: [], port: target.port)
     let input = TCPRouteInput(way: .inbound(target), request: request, source: nil, sourceLocal: nil)
     worker.forward(ByteStream(socket), from: caller, for: input)
+  }
+
+  private func isDeclared(_ address: SocketAddress) -> Bool {
+    if worker.state.inboundTargets.at(address) != nil { return true }
+    guard let port = address.port, let target = worker.state.inboundTargets.byPort[port] else { return false }
+    return !worker.state.otherPorts.isOfOtherServer(address, thanLocal: target.localWorkload)
   }
 }
 

@@ -111,6 +111,8 @@ final class HeldEnd: TCPEnd, TCPEndObserver, TimerHandler {
   }
 
   func startKeepAlive() { socket?.startKeepAlive() }
+  var undeliveredBytes: Int { socket?.undeliveredBytes ?? 0 }
+  var isBroken: Bool { socket?.isBroken ?? (phase == .closed) }
   var hasMore: Bool { socket?.hasMore ?? false }
   var plainDescriptor: Int32? { socket?.plainDescriptor }
   var addressText: String { syn.source.description }

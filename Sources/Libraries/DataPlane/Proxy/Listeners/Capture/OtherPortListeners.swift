@@ -1,8 +1,18 @@
 import Networking
 import SnapshotModel
 
-/// Tells whether a socket of the host's network is a workload's, and at a port that is not excluded.
-public typealias SocketOwnership = @Sendable (ListenerTable.Entry) -> Bool
+/// Tells a workload's sockets from the others of the host's network.
+public struct SocketOwnership: Sendable {
+  /// False also at an excluded port.
+  let owns: @Sendable (ListenerTable.Entry) -> Bool
+  /// No socket unit listens for the workload outside its control group.
+  let isComplete: Bool
+
+  public init(isComplete: Bool = false, _ owns: @escaping @Sendable (ListenerTable.Entry) -> Bool) {
+    self.isComplete = isComplete
+    self.owns = owns
+  }
+}
 
 /// Who listens at an undeclared port of a host.
 public enum PortOwner: Codable, Sendable, Hashable {
@@ -19,7 +29,7 @@ public enum PortOwner: Codable, Sendable, Hashable {
 struct OtherPortListeners: Sendable {
   private struct Unit {
     let key: String
-    let owns: SocketOwnership
+    let sockets: SocketOwnership
     /// At which the mesh calls it. A server on loopback or on a bridge stays out of the reach of other hosts.
     let addresses: [IPAddress]
   }
@@ -32,9 +42,9 @@ struct OtherPortListeners: Sendable {
     guard !owners.isEmpty else { return }
     for (index, local) in snapshot.localWorkloads.enumerated() where snapshot.workloads.indices.contains(local.workload) {
       let facts = snapshot.workloads[local.workload]
-      guard let owns = owners["\(facts.namespace)/\(facts.name)"] else { continue }
+      guard let sockets = owners["\(facts.namespace)/\(facts.name)"] else { continue }
       let addresses = ([local.address] + facts.nodeAddresses + facts.floatingAddresses).compactMap { IPAddress($0) }
-      units[index] = Unit(key: facts.key, owns: owns, addresses: addresses.filter { !$0.isLoopback })
+      units[index] = Unit(key: facts.key, sockets: sockets, addresses: addresses.filter { !$0.isLoopback })
     }
   }
 
@@ -42,7 +52,16 @@ struct OtherPortListeners: Sendable {
     guard let ip = address.ip, let port = address.port else { return .nobody }
     let listeners = Self.listeners(at: ip, among: ListenerTable.ofThisHost.entries(port: port) ?? [])
     if listeners.isEmpty { return .nobody }
-    return units.values.first { listeners.allSatisfy($0.owns) }.map { .workload($0.key) } ?? .otherProgram
+    return units.values.first { listeners.allSatisfy($0.sockets.owns) }.map { .workload($0.key) } ?? .otherProgram
+  }
+
+  /// Whether another server has the number of a workload's port at this address.
+  func isOfOtherServer(_ address: SocketAddress, thanLocal index: Int) -> Bool {
+    guard let sockets = units[index]?.sockets, sockets.isComplete, let port = address.port else { return false }
+    let bound = (ListenerTable.ofThisHost.entries(port: port) ?? []).filter {
+      $0.address == address.ip && !$0.address.isLoopback && !$0.address.isUnspecified
+    }
+    return !bound.isEmpty && !bound.contains(where: sockets.owns)
   }
 
   /// Where the application takes connections to this port; nil where it does not. No call may reach another program of the host.
@@ -51,7 +70,7 @@ struct OtherPortListeners: Sendable {
     guard let unit = units[index], let open = ListenerTable.ofThisHost.entries(port: port) else { return nil }
     let own = unit.addresses.first { address in
       let listeners = Self.listeners(at: address, among: open)
-      return !listeners.isEmpty && listeners.allSatisfy(unit.owns)
+      return !listeners.isEmpty && listeners.allSatisfy(unit.sockets.owns)
     }
     return own?.description
   }

@@ -5,22 +5,6 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Receives the events of a `ClusterCall`. All come on the worker's thread, and none before `begin` has returned.
-protocol ClusterCallObserver: AnyObject {
-  /// A streaming call is open: bytes that are written from now on go out.
-  func callOpened()
-  func callResponded(_ head: borrowing ResponseHead)
-  func callReceived(_ bytes: UnsafeBufferPointer<UInt8>)
-  /// Once.
-  ///
-  /// - Parameter error: nil when the answer is whole.
-  func callEnded(_ error: ProxyError?, trailers: HeaderBlock?)
-}
-
-extension ClusterCallObserver {
-  func callOpened() {}
-}
-
 /// A request that the mesh itself sends to a cluster: a copy for a mirror, or a call to a service that it asks. It goes by the cluster's
 /// balancing, TLS, limits and outlier detection, as all requests do, and enters a workload of this node like them (Envoy,
 /// `AsyncClient`).
@@ -245,9 +229,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     if inboundAdmission == nil, state.fence.refuses(target, of: state.snapshot.clusters[cluster].service, endpoint) {
       return failAttempt(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
     }
-    let timeout = ConnectTimeout(
-      written: policy.connectTimeout, isMesh: key.security == .mesh, to: endpoint,
-      among: state.snapshot.clusters[cluster].endpoints)
+    let timeout = endpoint?.connectTimeout(policy.connectTimeout) ?? policy.connectTimeout
     do throws(ProxyError.ConnectFailure) {
       if http2 {
         let place = try worker.connector.openHTTP2Upstream(
@@ -258,7 +240,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
         let connection = try worker.connector.openUpstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state)
         upstream = connection
-        try connection?.open(for: self, within: timeout.total)
+        try connection?.open(for: self, within: timeout)
       }
       if upstream == nil { fail(503, .upstreamOverflow, .overflow) }
     } catch {
@@ -281,13 +263,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     }
     result.status = 503
     result.flags = isConnect ? .upstreamConnectionFailure : .upstreamConnectionTermination
-    guard let outcome = failure.outcome, tries < terms.triesMax else { return end(failure.error) }
-    var input = RetryInput(policy: .istioDefault, outcome: outcome, method: request.method)
-    failure.describe(in: &input)
-    if terms.isRepeatable { input.isIdempotent = true }
-    input.hasReconnected = tries > 1
-    input.hasResponseBegun = hasResponse
-    switch RetryDecision(input, random: &worker.random) {
+    switch decision(after: failure) {
     case .giveUp: return end(failure.error)
     // Another connection to the same server may do.
     case .reconnect, .repick: tried.removeLast()
@@ -298,6 +274,20 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     leaveEndpoint()
     beginAttempt()
   }
+
+  private func decision(after failure: UpstreamFailure) -> RetryDecision {
+    guard let outcome = failure.outcome, tries < terms.triesMax else { return .giveUp(.exhausted) }
+    var input = RetryInput(policy: .istioDefault, outcome: outcome, method: request.method)
+    failure.describe(in: &input)
+    if terms.isRepeatable { input.isIdempotent = true }
+    input.hasReconnected = tries > 1
+    input.hasResponseBegun = hasResponse
+    return RetryDecision(input, random: &worker.random)
+  }
+
+  var hasOtherEndpoint: Bool { worker.hasEndpoint(besides: endpoint, in: cluster, of: state) }
+
+  func wouldRetry(after failure: UpstreamFailure) -> Bool { decision(after: failure).sendsAgain }
 
   private func fail(_ status: UInt16, _ flags: ResponseFlags, _ error: ProxyError) {
     result.status = status

@@ -29,6 +29,8 @@ struct HostsView: Encodable {
     var level: Int
     var attempts: UInt64
     var failures: UInt64
+    /// Whether the calling node says that it does not get through now.
+    var isUnreached: Bool
   }
   struct Events: Encodable {
     /// Since when they are known.
@@ -94,7 +96,7 @@ struct NodesPanel {
     var spans: [NodeName: [CertificateSpan]] = await held
     // A node reports no CA of another node; this one has them all.
     spans[node.name] = await node.control.certificates.map(\.span)
-    let links = Self.links(await breakdown, overview.health.problems)
+    let links = Self.links(await breakdown, overview.health.problems, overview.traffic.links)
     return HostsView(
       time: now, revision: view.control.revision.number, members: members,
       links: Array(links.prefix(DashboardLimits.callRowsMax)), linkCount: links.count, certificates: Self.certificates(spans),
@@ -102,7 +104,7 @@ struct NodesPanel {
   }
 
   /// Those that fail come first.
-  private static func links(_ breakdown: CallBreakdown, _ problems: [MeshProblem]) -> [HostsView.Link] {
+  private static func links(_ breakdown: CallBreakdown, _ problems: [MeshProblem], _ states: LinkStates) -> [HostsView.Link] {
     let sums = breakdown.sums { $0.link }
     let blamed = (problems + problems.flatMap(\.consequences)).compactMap { problem in
       problem.networkLink.map { ($0, problem.level.rawValue) }
@@ -114,7 +116,7 @@ struct NodesPanel {
     return Set(sums.keys).union(levels.keys).map { link in
       HostsView.Link(
         from: link.from, to: link.to, level: levels[link] ?? 0, attempts: sums[link]?.attempts ?? 0,
-        failures: sums[link]?.failures ?? 0)
+        failures: sums[link]?.failures ?? 0, isUnreached: states.unreached[link.to]?.contains(link.from) == true)
     }.sorted { rank($0) < rank($1) }
   }
 

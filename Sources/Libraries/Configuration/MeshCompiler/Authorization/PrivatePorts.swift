@@ -1,0 +1,46 @@
+import Primitives
+import SnapshotModel
+
+/// Keeps calls of the mesh from the ports that `adopt` has found closed, until an ALLOW policy says who may call.
+///
+/// A caller without an identity has passed the firewall. The host's own programs and the containers of a shared network reached the
+/// ports before, and a gateway calls only what an operator has routed.
+struct PrivatePorts {
+  private let rules: [AuthorizationRule]
+
+  /// - Parameter neighbours: the workloads of the same node.
+  init?(of record: WorkloadRecord, among neighbours: [WorkloadRecord], rootNamespace: String) {
+    let labels = PrivatePortLabel.all(in: record.labels)
+    guard !labels.isEmpty else { return nil }
+    let published = PublishedPorts.all(in: record.labels).map(\.container).sorted()
+    rules = labels.enumerated().map { number, label in
+      let admitted = neighbours.filter { label.admitsContainers || $0.sharesNetwork(with: record) }.map(\.address)
+      let source = [
+        AttributeTest(.namespace, any: [.present], none: [.exact(Array(rootNamespace.utf8))]),
+        AttributeTest(
+          .sourceAddress, any: [], none: Set(admitted).sorted().compactMap { AddressBlock($0).map(ValueMatch.block) }),
+      ]
+      let ports =
+        label.port.map { AttributeTest(.destinationPort, any: [.port($0)]) }
+        ?? AttributeTest(.destinationPort, any: [], none: published.map(ValueMatch.port))
+      return AuthorizationRule(
+        sources: [source], operations: [[ports]], conditions: [],
+        origin: .init(namespace: record.namespace, policy: "private-until-allowed", rule: number))
+    }
+  }
+
+  func closed(in access: AccessPolicies) -> AccessPolicies {
+    guard access.requests.allow == nil, access.requests.allowAtServices.isEmpty else { return access }
+    var result = access
+    result.requests.deny = AuthorizationRules((access.requests.deny?.rules ?? []) + rules)
+    result.connections.deny = AuthorizationRules((access.connections.deny?.rules ?? []) + rules)
+    return result
+  }
+}
+
+extension WorkloadRecord {
+  /// The host has an address in all networks of its containers.
+  fileprivate func sharesNetwork(with other: WorkloadRecord) -> Bool {
+    containerNetworks?.contains { own in other.containerNetworks?.contains { $0.contains(own.address) } == true } ?? true
+  }
+}

@@ -1,0 +1,92 @@
+import Networking
+import Primitives
+import Synchronization
+import Traffic
+
+/// Keeps the `PeerReachability` of each other node, by its address, and sends the probes. Any thread may use it.
+public final class PeerTable: Sendable {
+  public typealias Member = (name: NodeName, isLive: Bool)
+
+  private struct Peer {
+    var name: NodeName
+    var reachability = PeerReachability()
+    /// Known from the first doubt on.
+    var meshPort: SocketAddress?
+    var timerAt: Instant = .distantFuture
+  }
+
+  private struct State {
+    var peers: [String: Peer] = [:]
+    var unreached: [String: Reach] = [:]
+    var changed: @Sendable () -> Void = {}
+  }
+
+  private let loop: EventLoop
+  private let state = Mutex(State())
+
+  init(probingOn loop: EventLoop) { self.loop = loop }
+
+  /// The peers that are silent or lost, by address.
+  public var unreached: [String: Reach] { state.withLock { $0.unreached } }
+
+  /// The peers that run according to gossip, and that have been silent for long enough to report it.
+  public func outages(at now: Instant) -> [NodeName] {
+    peers.compactMap { peer in
+      guard peer.reachability.isLive, peer.reachability.reach != .reached, let since = peer.reachability.silentSince else {
+        return nil
+      }
+      return now - since >= ReachLimits.outageMin ? peer.name : nil
+    }
+  }
+
+  /// When each peer that has had an outage came back.
+  public var returns: [NodeName: Instant] { peers.reduce(into: [:]) { $0[$1.name] = $1.reachability.returnedAt } }
+
+  private var peers: [Peer] { state.withLock { Array($0.peers.values) } }
+
+  /// `changed` is called on any thread, whenever `unreached` has changed.
+  public func observe(_ changed: @escaping @Sendable () -> Void) { state.withLock { $0.changed = changed } }
+
+  /// Takes the other members, by address, and forgets all further peers.
+  public func follow(_ members: [String: Member]) {
+    let changed: [String: Member] = state.withLock { state in
+      for (host, peer) in state.peers where members[host]?.name != peer.name {
+        state.peers[host] = nil
+        state.unreached[host] = nil
+      }
+      for (host, member) in members where state.peers[host] == nil { state.peers[host] = Peer(name: member.name) }
+      return members.filter { state.peers[$0.key]?.reachability.isLive != $0.value.isLive }
+    }
+    for (host, member) in changed { feed(.gossip(isLive: member.isLive), for: host) }
+  }
+
+  func doubt(_ host: String, at meshPort: SocketAddress, roundTrip: Duration) {
+    state.withLock { $0.peers[host]?.meshPort = meshPort }
+    feed(.doubt(roundTrip: roundTrip), for: host)
+  }
+
+  func feed(_ input: PeerReachability.Input, for host: String) {
+    let changed: (@Sendable () -> Void)? = state.withLock { state in
+      guard var peer = state.peers[host] else { return nil }
+      let now = EventLoop.monotonicNow()
+      let before = peer.reachability.reach
+      if peer.reachability.handle(input, at: now), let address = peer.meshPort {
+        loop.post { [self] in PeerProbe.send(to: address, on: loop) { self.feed($0, for: host) } }
+      }
+      if let deadline = peer.reachability.nextDeadline, deadline < peer.timerAt {
+        peer.timerAt = deadline
+        loop.post { [self] in loop.schedule(after: deadline - loop.now) { self.tick(host, plannedFor: deadline) } }
+      }
+      state.peers[host] = peer
+      guard peer.reachability.reach != before else { return nil }
+      state.unreached[host] = peer.reachability.reach == .reached ? nil : peer.reachability.reach
+      return state.changed
+    }
+    changed?()
+  }
+
+  private func tick(_ host: String, plannedFor deadline: Instant) {
+    state.withLock { if $0.peers[host]?.timerAt == deadline { $0.peers[host]?.timerAt = .distantFuture } }
+    feed(.tick, for: host)
+  }
+}

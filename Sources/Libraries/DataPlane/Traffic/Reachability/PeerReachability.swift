@@ -1,0 +1,94 @@
+import Primitives
+
+/// Whether this node gets through to the proxy of another.
+public enum Reach: Sendable, Comparable {
+  case reached
+  /// Calls go elsewhere if they can, and otherwise wait.
+  case silent
+  /// The silence has lasted so long that calls stop waiting.
+  case lost
+}
+
+/// Decides whether this node reaches one peer. A connection whose answer is late raises a doubt, and probes settle it.
+///
+/// A probe is a new TCP connection. Several of them lose their packets independently, whereas one connection backs off.
+public struct PeerReachability: Sendable {
+  public enum Input: Sendable {
+    /// A connection with this round-trip time waits for the peer.
+    case doubt(roundTrip: Duration)
+    /// A connection that had raised a doubt has received something.
+    case traffic
+    case probeAnswered(roundTrip: Duration)
+    case probeRefused
+    /// Gossip says whether the peer runs.
+    case gossip(isLive: Bool)
+    case tick
+  }
+
+  public private(set) var reach: Reach = .reached
+  /// The beginning of the present doubt or silence.
+  public private(set) var silentSince: Instant?
+  /// The end of the latest outage.
+  public private(set) var returnedAt: Instant?
+  public private(set) var isLive: Bool = true
+  private var roundTrip: Duration = .zero
+  private var unansweredProbes: Int = 0
+  private var lastProbe: Instant?
+  private var nextProbe: Instant?
+
+  public init() {}
+
+  /// When to feed `tick` next.
+  public var nextDeadline: Instant? {
+    guard reach == .silent, let silentSince else { return nextProbe }
+    return min(nextProbe ?? .distantFuture, silentSince + ReachLimits.lostAfter)
+  }
+
+  /// Returns whether to send a probe now.
+  public mutating func handle(_ input: Input, at now: Instant) -> Bool {
+    switch input {
+    case .doubt(let measured):
+      if measured > .zero { roundTrip = measured }
+      if reach == .reached, silentSince != nil { break }
+      silentSince = silentSince ?? now
+      nextProbe = lastProbe.map { $0 + ReachLimits.awaitedProbeInterval } ?? now
+    case .traffic: if reach == .reached { recover(at: now) }
+    case .probeAnswered(let measured):
+      roundTrip = measured
+      recover(at: now)
+    case .probeRefused: if silentSince != nil { reach = max(reach, .silent) }
+    case .gossip(let isNowLive):
+      guard exchange(&isLive, with: isNowLive) != isNowLive else { break }
+      if isLive {
+        recover(at: now)
+        returnedAt = now
+      } else {
+        silentSince = silentSince ?? now
+        reach = max(reach, .silent)
+      }
+    case .tick: break
+    }
+    if reach == .silent, let silentSince, now - silentSince >= ReachLimits.lostAfter { reach = .lost }
+    guard let due = nextProbe, now >= due else { return false }
+    // Probes are counted instead of time, since this node may have been the one that stood still.
+    if unansweredProbes >= ReachLimits.probes { reach = max(reach, .silent) }
+    unansweredProbes += 1
+    lastProbe = now
+    nextProbe = pauseAfterProbe.map { now + $0 }
+    return true
+  }
+
+  private var pauseAfterProbe: Duration? {
+    // Gossip announces the return of a dead peer.
+    guard reach == .reached else { return isLive ? ReachLimits.silentProbeInterval : nil }
+    return ReachLimits.probeInterval + (unansweredProbes < ReachLimits.probes ? .zero : roundTrip * 2)
+  }
+
+  private mutating func recover(at now: Instant) {
+    if reach != .reached, let silentSince, now - silentSince >= ReachLimits.outageMin { returnedAt = now }
+    reach = .reached
+    silentSince = nil
+    unansweredProbes = 0
+    nextProbe = nil
+  }
+}

@@ -1,0 +1,26 @@
+import MeshActors
+import Primitives
+
+/// Which other nodes can connect to a port of this host. `adopt` asks that.
+public struct PortSurvey: Codable, Sendable {
+  /// Each node tries all of them at once.
+  public static let portsMax: Int = 16
+
+  public let port: UInt16
+  public let reachedFrom: [String]
+  public let closedTo: [String]
+
+  /// - Parameter list: ports between commas.
+  static func all(of list: String, at node: NodeServices) async throws -> [PortSurvey] {
+    let ports = list.split(separator: ",").map { UInt16($0) ?? 0 }
+    guard ports.count <= portsMax, !ports.contains(0) else {
+      throw AdminFailure.invalid("ports is a list of at most \(portsMax) ports, like 80,8081")
+    }
+    return await ReachabilityActor.survey(ports, node.cluster, using: node.system).sorted { $0.key < $1.key }.map {
+      port, answers in
+      PortSurvey(
+        port: port, reachedFrom: answers.filter(\.value).map(\.key.string).sorted(),
+        closedTo: answers.filter { !$0.value }.map(\.key.string).sorted())
+    }
+  }
+}
