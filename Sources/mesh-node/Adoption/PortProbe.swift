@@ -2,6 +2,7 @@ import Admin
 import Capture
 import Networking
 import Nodes
+import Primitives
 
 /// Tries ports of this host from the other nodes and from this host's containers.
 struct PortProbe {

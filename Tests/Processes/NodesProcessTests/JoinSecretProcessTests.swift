@@ -43,7 +43,7 @@ extension ProcessTests {
       try write(secret(cluster).replacing("\n", with: "0\n"), to: path)
       #expect(try cluster.start("n3", file: file).ended() == 1)
       #expect(cluster.log("n3").contains("\(path) holds another join secret than the one of this node's cluster"))
-      #expect(cluster.log("n3").contains("mesh-node rotate-join-secret"))
+      #expect(cluster.log("n3").contains("mesh-node cluster rotate-join-secret"))
 
       // Without its own copy the node hears from the others that the secret is wrong, before it has sealed anything with it.
       try #require(unlink("\(cluster.dataDirectory("n3"))/pki/join-secret") == 0)

@@ -787,7 +787,7 @@ def node_is_shut_out(lab: FaultLab) -> Steps:
     lab.spawn("n2", lab.command_line("n2", "start", "--token", lab.command("token", "create").strip()))
 
 
-@fault("credentials_missing", "worker node uses the Secret shop/tls", "mesh-node grant w1", is_open=False)
+@fault("credentials_missing", "worker node uses the Secret shop/tls", "mesh-node node grant w1", is_open=False)
 def worker_node_lacks_a_grant(lab: FaultLab) -> Steps:
     lab.configure(voters=1)
     lab.open()

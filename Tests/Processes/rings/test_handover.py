@@ -62,7 +62,7 @@ def test_the_page_moves_a_site_without_a_failed_request(door):
     shell("nginx -s reload")
     old = door.served(HOST)
     code, said = door.outcome("expose", "127.0.0.1:8000", HOST, "--acme", DIRECTORY, "--acme-ca", "api.crt")
-    assert code == 1 and f"another program holds {address}:80" in said and "mesh-node reload" in said, said
+    assert code == 1 and f"another program holds {address}:80" in said and "mesh-node node reload" in said, said
     door.command("expose", "--remove", HOST)
 
     servers, failures, is_over = [], [], threading.Event()

@@ -199,7 +199,7 @@ def test_workloads_of_a_worker_node_call_and_are_called(cluster):
 
 def test_it_refuses_workloads_and_gateways_outside_its_grant(cluster):
     for line in ("run -n bank --service vault", "run -n mail --service in --service-account in", "gateway add other -n bank --port 8444"):
-        assert "mesh-node grant w1 --allow" in cluster.refusal(*line.split(), node="w1")
+        assert "mesh-node node grant w1 --allow" in cluster.refusal(*line.split(), node="w1")
     assert "--allow bank instead" in cluster.refusal("gateway", "add", "other", "-n", "bank", node="w1")
     assert "istio-ingressgateway" not in cluster.command("workloads", node="w1")
 

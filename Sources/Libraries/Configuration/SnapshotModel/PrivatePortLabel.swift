@@ -1,3 +1,5 @@
+import Primitives
+
 /// A label by which `adopt` marks a port that no other host reached, such as `private.mesh-node.io/8081=host`.
 public struct PrivatePortLabel: Sendable {
   private static let prefix: String = "private.mesh-node.io/"
