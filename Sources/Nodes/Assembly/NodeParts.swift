@@ -61,6 +61,7 @@ struct NodeParts {
       let owner = file.ownerMark(of: node)
       // A node that has run before starts on a full disk, too.
       if (try? readFile("\(directory)/node.json", bytesMax: owner.count)) != owner {
+        try UnusedMark(in: directory).set()
         try replaceFile("\(directory)/node.json", with: owner, mode: 0o600)
       }
       remembered = try storage.controlState()

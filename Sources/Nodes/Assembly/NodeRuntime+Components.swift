@@ -52,6 +52,7 @@ extension NodeRuntime {
       },
       maintenanceController,
       BackgroundJob { await ControlKeyFile(in: self.parts.directory).follow(self.cluster) },
+      BackgroundJob { await UnusedMark(in: self.parts.directory).removeOnceUsed(by: self.cluster) },
       ReplacedProcessWatch(replaced: features.replaced),
       StoppedUnitWatch(snapshots: snapshots, units: features.attachedUnits),
       CaptureWatch(rules: features.hostCapture, workloads: workloads, snapshots: snapshots),

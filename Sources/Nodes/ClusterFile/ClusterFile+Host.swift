@@ -9,19 +9,25 @@ extension ClusterFile {
   /// The node that runs on a host. The disk says which, and the addresses decide only among several or at the first start.
   ///
   /// Loopback addresses are every host's. Where nothing tells, it is the first of the file.
-  public func node(onHostWith addresses: Set<String>, hasData: (Node) -> Bool) -> Node {
+  public func node(onHostWith addresses: Set<String>, hasData: (Node) -> Bool, isUnused: (Node) -> Bool = { _ in false })
+    -> Node
+  {
     // The others in such a file are of the day of the join, and this host may have one of their addresses by now.
     if hasJoined, hasData(nodes[0]) { return nodes[0] }
-    let stored = nodes.filter(hasData)
-    let candidates = stored.isEmpty ? nodes : stored
-    return candidates.first { !addresses.isDisjoint(with: $0.hosts.all) || $0.address.hasPrefix("127.") } ?? candidates[0]
+    let stored = nodes.filter { hasData($0) && !isUnused($0) }
+    let possible = stored.isEmpty ? nodes : stored
+    let here = possible.filter { !addresses.isDisjoint(with: $0.hosts.all) || $0.address.hasPrefix("127.") }
+    let candidates = here.isEmpty ? possible : here
+    return candidates.first(where: hasData) ?? candidates[0]
   }
 
   /// In the network namespace of the calling thread.
   public static var interfaceAddresses: [String] { addressesOfThisHost().sorted() }
 
   /// The node that runs on this host.
-  public var nodeOfThisHost: Node { node(onHostWith: Self.addressesOfThisHost(), hasData: hasData) }
+  public var nodeOfThisHost: Node {
+    node(onHostWith: Self.addressesOfThisHost(), hasData: hasData, isUnused: { UnusedMark(in: dataDirectory(of: $0)).exists })
+  }
 
   /// The node for a first start in a folder that several hosts share, where another host runs the node that the disk names.
   public var nodeBesideOtherHost: Node? {
@@ -47,10 +53,12 @@ extension ClusterFile {
     path == InstalledNode.clusterFile ? "sudo systemctl start mesh-node" : "mesh-node start --node \(node)"
   }
 
-  /// Exists while `mesh-node demo` runs this file's nodes. They then share their ports with it, and their dashboard's sessions.
+  /// Locked while `mesh-node demo` runs this file's nodes. They then share their ports with it, and their dashboard's sessions.
   public var demoDirectory: String { resolved(".mesh/demo") }
 
-  var isRunByDemo: Bool { nodes[0].address.hasPrefix("127.") && fileExists(demoDirectory) }
+  var isRunByDemo: Bool {
+    nodes[0].address.hasPrefix("127.") && fileExists(demoDirectory) && (try? DirectoryLock(directory: demoDirectory)) == nil
+  }
 
   /// Says so if nothing ties `nodeOfThisHost` to this host.
   public var hostMismatch: String? {

@@ -25,6 +25,7 @@ struct PortProbe {
       let answer = answers.first { $0.port == place.port }
       exposure.closedToNodes = answer?.closedTo ?? []
       exposure.isClosedToAllNodes = isOnBridge || answer?.closedTo.count == others
+      if isOnBridge { exposure.isOpenToContainers = true }
       exposure.isOpenToAllNodes = answer?.reachedFrom.count == others
       return exposure
     }

@@ -1,4 +1,5 @@
 import Admin
+import Capture
 import Networking
 import Nodes
 import Primitives
@@ -30,5 +31,16 @@ struct AttachOptions {
     request = try WorkloadRequest(Arguments(run, for: .run))
     try request.validate(nodeAddress: node.address)
     address = IPAddress(AddressForm.unbracketed(request.address ?? node.address)) ?? .any
+  }
+}
+
+extension Arguments {
+  /// Attaching again replaces all other options, but opens no port that `adopt` has kept closed.
+  func keepingPrivatePorts(of earlier: OptionsFile) -> Arguments {
+    let given = allValues("label")
+    let kept = earlier.privatePortLabels.filter { label in !given.contains { $0.hasPrefix(label.prefix { $0 != "=" } + "=") } }
+    var result = self
+    if !kept.isEmpty { result.values["label"] = kept + given }
+    return result
   }
 }

@@ -16,13 +16,18 @@ struct UnitAttacher {
 
   init(_ name: String, _ arguments: Arguments) throws {
     var unit = try AttachedUnit(name)
+    let arguments = arguments.keepingPrivatePorts(of: unit.optionsFile)
     facts = try unit.resolve()
     sockets = try unit.openSockets()
     unit.sockets = sockets.map { $0["Id"] }
     workload = try AttachOptions(arguments, defaults: ["--service=\(unit.serviceName)"] + Self.socketDefaults(facts, arguments))
     // An HTTP server gains more from being withdrawn before it stops. A template has no start or stop to follow.
     let outlivesService = facts.leavesProcesses && workload.request.protocol == "tcp"
-    unit.isPersistent = unit.kind == .service && (outlivesService || unit.isTemplate || !sockets.isEmpty)
+    // A health check that connects would start a service that was stopped.
+    let sleepsBehindSockets =
+      !sockets.isEmpty
+      && ["health-path", "health-grpc", "health-exec", "service-check"].allSatisfy { arguments.value($0) == nil }
+    unit.isPersistent = unit.kind == .service && (outlivesService || unit.isTemplate || sleepsBehindSockets)
     self.unit = unit
     self.arguments = arguments
     comparison = RestartComparison(

@@ -24,8 +24,12 @@ final class ClusterFileChoice: Sendable {
   }
 
   private let command: Command
+  private let mayMeanDemo: Bool
 
-  init(for command: Command) { self.command = command }
+  init(for command: Command, words: [String]) {
+    self.command = command
+    mayMeanDemo = command.traits.contains(.cleansUp) || words.contains { $0.lowercased().contains("bookinfo") }
+  }
 
   /// Tells the user once if there were two to choose from.
   func path(for scope: Scope) throws(CommandFailure) -> String {
@@ -36,7 +40,7 @@ final class ClusterFileChoice: Sendable {
     switch choice {
     case .only: break
     case .local: Terminal.errorLine("note: using \(local); for this host's installed node, add --config \(installed)")
-    case .installed where command.fitsEitherCluster || DemoFiles.isDemos(local) && !command.traits.contains(.cleansUp):
+    case .installed where command.fitsEitherCluster || DemoFiles.isDemos(local) && !mayMeanDemo:
       Terminal.errorLine("note: using \(installed), because no node of \(local) runs")
     case .installed:
       // The clean-up of a demo that has ended must not reach the installed cluster.

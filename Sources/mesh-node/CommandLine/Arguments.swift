@@ -22,7 +22,7 @@ struct Arguments: Sendable {
   init(_ words: [String], for command: Command) throws(UsageError) {
     self.command = command.path
     scope = command.scope
-    fileChoice = ClusterFileChoice(for: command)
+    fileChoice = ClusterFileChoice(for: command, words: words)
     formats = command.formats
     let options = command.options + commonOptions
     var words = words

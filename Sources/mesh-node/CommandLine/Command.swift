@@ -80,7 +80,7 @@ struct Command: Sendable {
   enum Trait: Sendable {
     /// It overwrites and stops nothing of a cluster, so it may go to the installed node while this folder's cluster is down.
     case fitsEitherCluster
-    /// People run it to clean up after a demo, so it never goes to the installed node in that one's place.
+    /// It undoes or removes something, so it never goes to the installed node in the place of a demo that has ended.
     case cleansUp
     /// It has never accepted them, so no script relies on that.
     case refusesOptionsOfOtherSubcommands

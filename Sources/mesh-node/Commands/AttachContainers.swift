@@ -10,7 +10,8 @@ extension Command {
     // At boot the guard has to stand before the engine runs.
     let known = isForeground ? socketPath.map { (ContainerEngine(socketPath: $0), [EngineContainer]()) } : nil
     let (engine, containers) = try known ?? attached.findEngine(socketPath: socketPath)
-    let plan = try ContainerPlan(attached.selector, arguments, engine: engine, containers: containers)
+    let plan = try ContainerPlan(
+      attached.selector, arguments.keepingPrivatePorts(of: attached.optionsFile), engine: engine, containers: containers)
     if isForeground { return try ContainerFollower(plan).run() }
     return try await report(attached.attach(plan, containers: containers, joins: arguments.flag("join")), arguments)
   }

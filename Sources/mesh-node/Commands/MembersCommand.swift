@@ -53,6 +53,9 @@ extension MemberInfo {
 
 /// Says how many voters may fail. A script gets it only where that is fewer than the number of nodes suggests.
 private func voterMargin(of members: [MemberInfo]) -> String? {
+  if members.count > 2, members.count(where: { $0.shownState != "dead" }) == 1, Terminal.isInteractive {
+    return "this node reaches no other node, so it may be the one that is cut off; look from another host"
+  }
   let voters = members.filter { ["leader", "voter"].contains($0.consensus) }
   let margin = voters.count { $0.shownState == "alive" } - (voters.count / 2 + 1)
   let couldHaveMore = members.count { $0.allow == nil } >= voters.count + 2

@@ -95,7 +95,8 @@ extension Command {
   }
 
   static let drain = Command(
-    "drain", .operate, scope: .node, operands: "[NODE]", summary: "take a node out of service for maintenance",
+    "drain", .operate, scope: .node, traits: [.cleansUp], operands: "[NODE]",
+    summary: "take a node out of service for maintenance",
     discussion: """
       The node gets no new requests, and hands its roles and its vote to other nodes. The command returns when they have
       moved. The node stays a member, and stays drained across restarts until you run mesh-node node undrain. Without NODE, this
@@ -118,7 +119,8 @@ extension Command {
   }
 
   static let forget = Command(
-    "forget", .operate, scope: .cluster, operands: "NODE", summary: "remove a dead node from the cluster permanently",
+    "forget", .operate, scope: .cluster, traits: [.cleansUp], operands: "NODE",
+    summary: "remove a dead node from the cluster permanently",
     discussion: """
       Removes the node's vote, its certificate authority and its registry entries, and rotates the gossip key. A new node can
       then take the name: with the join secret if the cluster file lists it, or else with a token. For a node that is alive,

@@ -6,6 +6,7 @@ import Primitives
 
 /// The demo's processes: starts them, notices their deaths, starts them again, ends them all.
 final class DemoCluster {
+  private var lock: DirectoryLock?
   let plan: DemoPlan
   private let options: DemoOptions
   /// The user of the applications; nil: the one who runs the demo.
@@ -75,6 +76,7 @@ final class DemoCluster {
   /// Keeps the first address of the page and each node's dashboard answering while their node is down. Call it before `startAll`.
   func startStandIns() throws {
     try createDirectories(plan.file.demoDirectory)
+    lock = try DirectoryLock(directory: plan.file.demoDirectory)
     func standIn(for node: ClusterFile.Node, among nodes: [ClusterFile.Node], port: UInt16) {
       StandIn.start(at: node.address, port: port) { [file = plan.file] in
         nodes.first { $0.name != node.name && AdminSocket(of: $0, in: file).isListening }?.address

@@ -49,6 +49,7 @@ final class DemoSession {
     var keyboard = Keyboard()
     defer { keyboard.restore() }
     var nextLook = ContinuousClock.now
+    var pagesBefore = TrafficGenerator.Counts()
     while true {
       let signals = Signals.pending()
       let keys = keyboard.read()
@@ -57,8 +58,9 @@ final class DemoSession {
       let events = try demo.supervise(restartAfter: options.restartAfter)
       for event in events {
         screen.note(event.text)
-        if let node = event.endedNode { failover.nodeEnded(node, at: .now, pages: traffic?.counts ?? .init()) }
+        if let node = event.endedNode { failover.nodeEnded(node, at: .now, pages: pagesBefore) }
       }
+      pagesBefore = traffic?.counts ?? .init()
       if ContinuousClock.now >= nextLook || !events.isEmpty || !keys.isEmpty || signals.contains(SIGWINCH) {
         look()
         nextLook = .now + (traffic == nil || failover.isRecent(at: .now) ? .milliseconds(100) : .seconds(1))

@@ -16,10 +16,11 @@ pytestmark = pytest.mark.step
 CELL = "python3 /opt/matrix/cell.py"
 SECOND = f"{SITE.rpartition('.')[0]}.99"
 # The listeners of each service. Those without any have a socket unit.
-SERVICES = {"nginx": "0.0.0.0:80 127.0.0.1:7001 0.0.0.0:7002", "trusting": "0.0.0.0:7003", "woken": "", "inner": "", "neighbour": f"{SECOND}:7006"}
+SERVICES = {"nginx": "0.0.0.0:80 127.0.0.1:7001 0.0.0.0:7002 0.0.0.0:50051", "trusting": "0.0.0.0:7003", "woken": "",
+            "inner": "", "neighbour": f"{SECOND}:7006"}
 SOCKETS = {"woken": "7004", "inner": "127.0.0.1:7005"}
 TARGETS = {"public": ("nginx", 80), "loopback": ("nginx", 7001), "firewalled": ("nginx", 7002), "trust": ("trusting", 7003),
-           "socket": ("woken", 7004), "loopback-socket": ("inner", 7005), "twin": ("twin", 7006)}
+           "socket": ("woken", 7004), "loopback-socket": ("inner", 7005), "twin": ("twin", 7006), "undeclared": ("nginx", 50051)}
 
 
 @pytest.fixture(scope="module")
@@ -86,10 +87,14 @@ def test_without_the_mesh(site):
 
 def test_adopt_changes_no_cell(site):
     plan = site.front.text("mesh-node adopt nginx trusting twin inner.socket matrix --yes")
-    assert "port 7002 is closed to the other nodes" in plan
-    site.front.run("mesh-node attach woken --service-account woken --now")
+    assert "port 7002, 50051 is closed to the other nodes" in plan
+    site.front.run("mesh-node attach woken --service-account woken; systemctl restart woken")
+    eventually(lambda: "7004" in site.front.problems().get("open_port", ""), "top names the socket that has yet to listen anew", 90)
+    site.front.run("""mesh-node attach woken --service-account woken --now
+        mesh-node attach --compose matrix; mesh-node attach nginx --service-account nginx --port 80 --now""")
     await_cells(site, WITHOUT_MESH)
     assert "client_address" not in site.front.problems()
+    assert site.front.run(f"mesh-node exec -- {CELL} call open=db.matrix:7000 trusted=db.matrix:7003").stdout.split() == ["open"]
 
 
 def test_check_names_a_namespace_outside_the_default_deny(site):

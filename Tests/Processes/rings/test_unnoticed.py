@@ -157,9 +157,8 @@ def test_a_health_check_speaks_tls_where_the_port_does(lab):
 
 
 def test_a_call_works_where_a_firewall_drops_the_callers_address(lab):
-    """Docker 28 has such a rule for each container."""
     lab.n2.run(f"nft 'table ip site {{ chain raw {{ type filter hook prerouting priority raw; ip daddr {OUTSIDE} iif != eth0 drop; }}; }}'")
-    assert outside_calls(f"{N2}:9000")["client"] == N2
+    assert outside_calls(f"{N2}:9000")["client"] == "240.240.255.255"
     assert web_calls(lab, "api:9000")["client"] == N1
     eventually(lambda: "client_address" in problems(lab.n2), "top says that the application does not see its caller", 60)
     assert OUTSIDE in problems(lab.n2)["client_address"]

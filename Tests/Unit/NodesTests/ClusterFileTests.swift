@@ -71,6 +71,8 @@ import Testing
     #expect(chosen(["127.0.0.1", "192.0.2.2"], data: []) == "b")
     #expect(chosen(["192.0.2.2"], data: ["a"]) == "a")
     #expect(chosen(["192.0.2.2"], data: ["a", "b"]) == "b")
+    #expect(
+      file.node(onHostWith: ["192.0.2.2"], hasData: { $0.name.string == "a" }, isUnused: { _ in true }).name.string == "b")
     #expect(chosen(["10.0.0.7"], data: ["b"]) == "b")
     #expect(chosen(["10.0.0.7"], data: []) == "a")
     let local = try parse(Self.whole.replacing("192.0.2", with: "127.0.0"))

@@ -92,6 +92,13 @@ public struct AttachedUnit: Hashable, Sendable {
       .filter { SystemFile.text($0)?.contains(header) == true }.flatMap { [Self.nameServicePath(beside: $0), $0] }
   }
 
+  /// The control groups of those of its socket units that still listen outside its slice.
+  public var straySockets: [ControlGroup] {
+    let written = writtenPaths.compactMap { $0.split(separator: "/").dropLast().last?.dropLast(".d".count) }
+    let names = Set(written + [service.dropLast(Self.suffix.count) + ".socket"]).filter { $0.hasSuffix(".socket") }
+    return names.sorted().compactMap { try? ControlGroup("system.slice/\($0)") }.filter { $0.id != nil }
+  }
+
   public struct Options: Sendable {
     /// The slice that the service is in now.
     public var slice = "system.slice"

@@ -63,5 +63,7 @@ public struct OptionsFile: Sendable {
   /// The name of a unit's workload, which is the last argument of its withdrawal.
   public var workload: String? { arguments(in: "WITHDRAW_OPTIONS").last }
 
+  public var privatePortLabels: [String] { values(of: "label").filter { $0.hasPrefix(PortExposure.label) }.map(String.init) }
+
   public var controlGroups: [ControlGroup] { values(of: "cgroup").compactMap { try? ControlGroup(String($0)) } }
 }

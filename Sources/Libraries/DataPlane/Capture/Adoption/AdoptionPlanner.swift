@@ -253,9 +253,7 @@ public struct AdoptionPlanner {
       arguments += roles.arguments
       warnings.append(roles.warning)
     }
-    let places =
-      program.kind == .container ? [] : found.offered.map { SocketAddress.ip(found.address ?? survey.nodeAddress, port: $0) }
-    let exposures = zip(found.offered, probe(places))
+    let exposures = program.kind == .container ? [] : exposures(of: program, at: found.address)
     arguments += program.kind == .container ? PortExposure.argumentsForContainers : exposures.flatMap { $1.arguments(for: $0) }
     let remarks = exposures.flatMap { port, exposure in exposure.warnings.map { ($0, ["\(port)"]) } }
     warnings += Dictionary(remarks, uniquingKeysWith: +).map { "port \($0.value.joined(separator: ", ")) \($0.key)" }.sorted()
@@ -265,6 +263,18 @@ public struct AdoptionPlanner {
       kind: program.kind, program: program.id, service: name, ports: ports, arguments: arguments,
       warnings: warnings,
       possibleHTTPPorts: probed.map { .ip(found.address ?? survey.nodeAddress, port: $0.number) })
+  }
+
+  /// Of all ports to which the mesh would lead, declared or not.
+  private func exposures(of program: Program, at own: IPAddress?) -> [(UInt16, PortExposure)] {
+    var found: [(UInt16, PortExposure)] = []
+    for address in [survey.nodeAddress, own].compactMap(\.self) {
+      let open = program.listeners.filter { $0.ip?.isLoopback == false && $0.ip?.accepts(at: address) == true }
+      let ports = Set(open.compactMap(\.port)).subtracting(found.map(\.0)).sorted()
+      found += zip(ports, probe(ports.map { .ip(address, port: $0) }))
+    }
+    for index in found.indices.dropFirst(PortExposure.labelsMax) { found[index].1.isClosedToAllNodes = false }
+    return found
   }
 
   private func restartWarnings(_ program: Program) -> [String] {

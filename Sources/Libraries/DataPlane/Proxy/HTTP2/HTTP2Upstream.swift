@@ -120,6 +120,9 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   /// It has no response yet, and is a tunnel or an idempotent request without a body.
   var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToIdempotentHead == true }
 
+  /// It began in a silence of the peer, which has hardly got it, and it does no harm twice.
+  func isUnheard(since silence: Instant) -> Bool { canBeSentAgain && openedAt > silence }
+
   func end(trailers: HeaderBlock?) {
     if trailers?.decodedBytes ?? 0 > ProxyLimits.sharedTrailerBytes, !connection.isMesh, let stream = stream.take() {
       session.reset(stream, .cancel)

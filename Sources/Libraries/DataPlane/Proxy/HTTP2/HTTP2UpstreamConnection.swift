@@ -337,7 +337,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
       isUnresponsive = true
       peer?.connection.ask(at: worker.loop.now)
       if isReady { ping() }
-      if isStalled { abandon(blaming: false) { (!isReady || $0.canBeSentAgain) && $0.wouldRetry(after: silentEnd) } }
+      if isStalled {
+        abandon(blaming: false) { (!isReady || $0.isUnheard(since: silence.heardAt)) && $0.wouldRetry(after: silentEnd) }
+      }
     }
     checkPeer()
   }

@@ -5,6 +5,8 @@ import SnapshotModel
 struct ClientAddresses: Sendable {
   /// By index into the snapshot's `localWorkloads`: the address of an application that can be called from a client's.
   private var transparent: [(address: IPAddress, network: PrivateNetwork?)?] = []
+  /// By the same index: the address by which a container knows its host.
+  private var hosts: [Int: IPAddress] = [:]
   /// For applications on loopback that must not take every caller for a local one.
   private var fixed: [SocketAddress: IPAddress] = [:]
 
@@ -19,6 +21,11 @@ struct ClientAddresses: Sendable {
       let choice = ClientAddress(labels: facts.labels)
       let isCaptured = network != nil || captured.contains("\(facts.namespace)/\(facts.name)")
       if choice != .local, isCaptured, !listening.isLoopback { transparent[index] = (listening, network) }
+      if network?.container != nil, transparent[index] != nil {
+        hosts[index] =
+          (try? Socket.datagrams(to: .ip(listening, port: 1)).localAddress?.ip)
+          ?? TransparentProxy.standIn(isV6: listening.isV6)
+      }
       guard choice == .caller else { continue }
       let own = facts.nodeAddresses.compactMap { IPAddress($0) }
       // A Sidecar's `defaultEndpoint` may lead to loopback, too.
@@ -38,7 +45,7 @@ struct ClientAddresses: Sendable {
     let isFromOutside = caller.port.isMeshInbound || caller.port.isCapturedInbound
     guard isFromOutside || caller.ownAddress != nil, !target.isNew, let server = transparent[target.localWorkload],
       let client = isFromOutside ? caller.address.ip?.unmapped : caller.ownAddress, !client.isLoopback
-    else { return nil }
+    else { return hosts.isEmpty || target.isNew || caller.port.isInContainer ? nil : hosts[target.localWorkload] }
     let standIn = TransparentProxy.standIn(isV6: server.address.isV6)
     guard let container = server.network?.container else {
       guard client.isV6 == server.address.isV6 else { return isFromOutside || caller.port.isInContainer ? standIn : nil }

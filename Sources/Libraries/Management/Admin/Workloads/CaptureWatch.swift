@@ -18,6 +18,7 @@ package actor CaptureWatch: NodeComponent {
   private let workloads: LocalWorkloads
   private let snapshots: SnapshotPublisher
   private var blocked: [IPAddress] = []
+  private var openSockets: [Problem] = []
 
   package init(rules: HostCapture, workloads: LocalWorkloads, snapshots: SnapshotPublisher) {
     self.snapshots = snapshots
@@ -31,9 +32,11 @@ package actor CaptureWatch: NodeComponent {
     await Reconciler().run(after: CaptureLimits.repairInterval) {
       guard await rules.isCapturing else {
         blocked = []
+        openSockets = []
         return .poll(CaptureLimits.repairInterval)
       }
       let found = await Self.tryWays(to: workloads.registrations.filter { $0.hostCapture?.capturesInbound == true })
+      openSockets = Self.openSockets(besides: await workloads.registrations.compactMap(\.hostCapture))
       // The rules may have gone meanwhile.
       blocked = await rules.isCapturing ? found : []
       return .poll(CaptureLimits.probeInterval)
@@ -56,7 +59,7 @@ package actor CaptureWatch: NodeComponent {
     guard !captured.isEmpty else { return [] }
     let redirect = Problem(
       .captureBlocked, RedirectProbe.finding(about: blocked, in: "this host"), remedy: RedirectProbe.remedy(for: blocked))
-    return (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured)
+    return (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured) + openSockets
       + (await snapshots.serving.map { Self.openNamespaces(of: captured, in: $0) } ?? [])
   }
 
@@ -78,6 +81,21 @@ package actor CaptureWatch: NodeComponent {
         "namespace \(namespace) has no default deny, so all workloads of the mesh can call \(list(workloads.map(\.name))), "
           + "past firewalls and container networks",
         severity: .info, remedy: "apply an AuthorizationPolicy with an empty spec there, or in the root namespace")
+    }
+  }
+
+  private static func openSockets(besides captures: [HostCaptureSettings]) -> [Problem] {
+    let known = Set(captures.flatMap { $0.inboundPorts + $0.exclusions.inboundPorts })
+    let open = (ListenerTable.ofThisHost.entries() ?? []).filter { !$0.address.isLoopback && !known.contains($0.port) }
+    let groups = Set(captures.compactMap(\.selector.controlGroup))
+    return AttachedUnit.all.filter { !groups.isDisjoint(with: $0.optionsFile.controlGroups) }.compactMap { unit in
+      let strays = Set(unit.straySockets.map(\.id))
+      let ports = Set(open.filter { strays.contains($0.controlGroup) }.map { "\($0.port)" })
+      guard !ports.isEmpty else { return nil }
+      return Problem(
+        .openPort,
+        "a socket unit of \(unit.service) listens on \(list(Array(ports))), which is not captured; no policy applies there",
+        remedy: "attach it again with --now")
     }
   }
 
