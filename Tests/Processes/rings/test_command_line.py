@@ -90,7 +90,7 @@ def test_a_leftover_file_does_not_hide_the_installed_node(mesh: Mesh, own_host: 
         done = beside(installed, folder, command)
         assert done.returncode == 0 and done.stderr.count(f"note: using {chosen}/cluster.json") == 1, done
     assert beside(mesh.directory, tmp_path, "cluster", "backup", "mesh.backup").returncode == 0
-    for line in "stop", "delete vs bookinfo", "node drain", "node leave", "rollback 1", "apply -f bookinfo":
+    for line in "stop", "delete vs bookinfo", "node drain", "node leave", "rollback 1", f"apply -f {ROOT}/Sources/BookinfoDemo/Config":
         done = beside(mesh.directory, tmp_path, *line.split())
         assert done.returncode == 1 and "add --config /etc/mesh/cluster.json" in done.stderr, done
     assert "bookinfo" in mesh.command("get", "vs")
