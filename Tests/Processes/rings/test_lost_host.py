@@ -55,15 +55,18 @@ def test_a_node_routes_by_what_it_reaches_itself_and_top_follows(lab):
     def health(node):
         return {one["health"] for service in lab.json("services", node=node) for one in service["endpoints"] if one["node"] == "n3"}
 
+    def endpoints_in_top():
+        return next(service["endpointsUp"] for service in lab.json("top")["services"] if service["name"] == "many")
+
     def is_blamed():
         return any("cannot reach n3" in problem or "loses connections" in problem for problem in lab.problems("n2"))
 
     with lab.calling("many") as seen:
         with lab.cut("n1", "n3"):
             eventually(lambda: "n1 cannot reach n3" in lab.problems("n2"), "top names the link", 60)
-            assert health("n1") == {"unreachable"}
+            assert health("n1") == {"unreachable"} and endpoints_in_top() == 2
             eventually(lambda: health("n2") == {"healthy"}, "n2 calls n3")
-        eventually(lambda: health("n1") == {"healthy"} and not is_blamed(), "a probe brings n3 back", 60)
+        eventually(lambda: health("n1") == {"healthy"} and endpoints_in_top() == 3 and not is_blamed(), "a probe brings n3 back", 60)
     assert not [call for call in calls(seen, "GET") if call["error"]]
 
 

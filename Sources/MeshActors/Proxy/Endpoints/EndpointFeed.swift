@@ -40,6 +40,9 @@ struct EndpointFeed {
     return true
   }
 
+  /// Endpoints also change without the registry, when a node falls silent or returns.
+  func version(in view: ClusterView) -> UInt64 { view.registryVersion &+ nodes.liveChanges }
+
   func complete(_ state: inout ProxyState, _ round: inout SnapshotRound) {
     state.endings = endings.endings
     state.unreachedPeers = nodes.unreached

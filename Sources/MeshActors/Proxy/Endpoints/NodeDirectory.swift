@@ -7,7 +7,8 @@ import Traffic
 /// Caches where the nodes are and which can be called, since every changed row needs that and hardly any changes it.
 struct NodeDirectory {
   /// The nodes that can be called, which are those of `ClusterView.callableNodes` that this node reaches.
-  private(set) var live: Set<NodeName> = []
+  private(set) var live: Set<NodeName> = [] { didSet { if live != oldValue { liveChanges &+= 1 } } }
+  private(set) var liveChanges: UInt64 = 0
   /// The address by which this node reaches each node.
   private(set) var addresses: [NodeName: String] = [:]
   private(set) var hosts: [NodeName: [String]] = [:]

@@ -265,7 +265,8 @@ public actor SnapshotPublisher {
     for key in followed?.workloads.map(registeredKeys.subtracting) ?? [] { compiler.removeWorkload(key) }
     endpoints.endings.follow(registered: followed?.workloads ?? registeredKeys)
     compiler.use(names: runtime.addresses(ofNamesSeenFrom: IPAddress(layout.settings.localAddress)))
-    let (compiled, findings) = compiler.compile(revision: round.control.revision.number, registryVersion: view.registryVersion)
+    let (compiled, findings) = compiler.compile(
+      revision: round.control.revision.number, registryVersion: endpoints.version(in: view))
     let snapshot = safeFeed.restricting(compiled)
     round.findings = findings + round.findings
     round.contexts.use(snapshot.settings.workloadTLS, ownDomain: round.domains.current)

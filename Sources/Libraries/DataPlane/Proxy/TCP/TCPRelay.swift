@@ -182,7 +182,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   private func step(_ flow: Flow, _ budget: inout Int) -> Progress {
     if !flow.held.isEmpty { return drain(flow) }
     if flow.sourceEnded {
-      if flow === down, !up.sourceEnded { hasServerEndedFirst = true }
+      if flow === down, !up.sourceEnded, !flow.discards { hasServerEndedFirst = true }
       // A socket tells of a reset once, and then reads as ended. EPIPE means that its FIN came first.
       let isOrderly = !flow.discards && (failure?.code ?? EPIPE) == EPIPE
       guard !isOrderly || flow.sink.endWriting() else { return .waits }
