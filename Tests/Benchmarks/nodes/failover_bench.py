@@ -12,6 +12,7 @@ Needs root.
 
 import argparse
 import contextlib
+import itertools
 import os
 import shutil
 import signal
@@ -148,15 +149,14 @@ def time_without_write(cluster, number):
     eventually(lambda: len(accepted) >= 20, "writes before the fault", 60)
     began = time.monotonic()
     os.kill(cluster.pid(leader), number)
-    # A write that the leader had committed may still be confirmed in the first moments.
-    resumed = eventually(lambda: [moment for moment in accepted if moment > began + 0.05], "a write after the fault", 60)
+    eventually(lambda: accepted[-1] > began + 1, "a write after the fault", 60)
     done.set()
     cluster.kill(leader)
     for writer in writers:
         writer.join()
     cluster.restart(leader)
     time.sleep(1)
-    return min(resumed) - began
+    return max(later - earlier for earlier, later in itertools.pairwise(sorted(accepted)) if later > began)
 
 
 def time_to_detect(cluster, number):
