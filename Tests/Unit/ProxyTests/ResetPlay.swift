@@ -29,7 +29,7 @@ final class ResetPlay: Sendable {
       let count = recv(wire.descriptor, &bytes, bytes.count, waiting ? 0 : Int32(MSG_DONTWAIT))
       if count < 0, errno == ECONNRESET { sawReset = true }
       guard count > 0 else { return false }
-      if ResetPlay.pattern.withUnsafeBytes({ memcmp($0.baseAddress! + read % 251, bytes, count) }) != 0 { isIntact = false }
+      if memcmp(Array(ResetPlay.pattern[(read % 251)...].prefix(count)), bytes, count) != 0 { isIntact = false }
       read += count
       return true
     }

@@ -94,7 +94,8 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     Failure(.fault, ["injected fault"], seen(status: 500, flags: "FI", details: "fault_filter_abort")),
     Failure(.application, ["has answered 500 itself"], seen(status: 500), seen(.workload, on: "n2", status: 500)),
     Failure(.application, ["Site west has answered 403", "On site west, mesh-node explain id"], seen(status: 403, toWest)),
-    Failure(.deadEndpoint, ["borders to site west", "mesh-node site list"], seen(status: 503, flags: "UF", details: "x", toWest)),
+    Failure(
+      .deadEndpoint, ["borders to site west", "mesh-node site list"], seen(status: 503, flags: "UF", details: "x", toWest)),
     Failure(.cutOff, ["Look at the log of the application"], seen(status: 503, flags: "UC", details: "x")),
     Failure(
       .cutOff, ["node of reviews-v1", "mesh-node members"],

@@ -1,3 +1,5 @@
+import Primitives
+
 /// A systemd unit that is a workload, and the files that make it one.
 ///
 /// The service moves into a slice of its own, below the one it had. Its own control group is new at each start; the slice's stays, so
