@@ -135,7 +135,8 @@ class CountedTwoHops(Counted, OursTwoHops):
     """Thirty-two clients at once, so that frames and TLS records share system calls as they do under load."""
 
     connections, host = 32, "echo:9080"
-    warm_up, rounds = 20, 80
+    # When counting begins, callgrind stalls a node so long that its peer probes it. Many rounds make that negligible.
+    warm_up, rounds = 20, 800
     # OpenSSL takes a buffer for each batch of records, and the size of a batch depends on how the nodes' turns meet.
     uncounted_allocators = ("CRYPTO_malloc",)
 
