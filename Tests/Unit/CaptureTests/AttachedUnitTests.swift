@@ -31,7 +31,9 @@ import Testing
 
   @Test func `an attachment asks that all its ports be guarded`() throws {
     let unit = try AttachedUnit("db")
-    #expect(unit.files(AttachedUnit.Options())[unit.optionsFile.path]?.contains("\nMESH_GUARDED_PORTS=all\n") == true)
+    #expect(
+      unit.files(AttachedUnit.Options())[unit.optionsFile.path]?.hasSuffix("\nMESH_GUARDED_PORTS=all\nMESH_OWNS_SOCKETS=true\n")
+        == true)
   }
 
   @Test func `a template stands for its instances`() throws {

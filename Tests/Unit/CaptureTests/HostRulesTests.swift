@@ -31,8 +31,13 @@ import Testing
     let lines = rules.ownedTables(named: "t").table.definition.split(separator: "\n")
     for chain in ["inbound", "strict"] {
       let hooked = lines.drop { $0 != "  chain \(chain) {" }.prefix { $0 != "  }" }.dropFirst(2).map(String.init)
-        .filter { !ClientAddressRules.restoredReplies.contains(where: $0.hasSuffix) }
-      #expect(hooked == [Rule.newConnection, "iif != \"lo\" tcp dport { 9080 }"].map { "    \($0) goto \(chain)_rules" })
+      let restored = [
+        "    meta mark 22 ip daddr 240.240.255.255 ip daddr set ct original ip saddr",
+        "    meta mark 22 ip6 daddr 2001:2:0:ffff::ffff ip6 daddr set ct original ip6 saddr",
+      ]
+      let first = chain == "inbound" ? restored : []
+      #expect(
+        hooked == first + [Rule.newConnection, "iif != \"lo\" tcp dport { 9080 }"].map { "    \($0) goto \(chain)_rules" })
     }
   }
 
